@@ -54,11 +54,11 @@ func TestAgentPortBesideAnOlderHost(t *testing.T) {
 	p.nodes["a"].stop(t)
 	p.start("a")
 	p.await("a", "the adoption", func(s api.PairStatus) bool { return s.State == "solo" })
-	if got := p.nodes["a"].node.FindHostWithoutAgentPort([]string{"b"}); got != "" {
+	if got := p.nodes["a"].node.peers.FindHostWithoutAgentPort([]string{"b"}); got != "" {
 		t.Errorf("after a restart, host %s counts as older", got)
 	}
 	// Neither host has described itself, and only host b was ever seen to know the port.
-	if all := p.nodes["a"].node.Candidates([]string{"b", "c"}, true); len(all) != 2 || all[0].NoAgentPort || !all[1].NoAgentPort {
+	if all := p.nodes["a"].node.peers.Candidates([]string{"b", "c"}, true); len(all) != 2 || all[0].NoAgentPort || !all[1].NoAgentPort {
 		t.Errorf("the candidates are %+v", all)
 	}
 

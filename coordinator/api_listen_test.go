@@ -55,7 +55,7 @@ func TestSetListen(t *testing.T) {
 	if must.OK(t, err); answers(first) {
 		t.Error("a revoked token is let in")
 	}
-	if e := a.node.Timeline().FindLast(func(e *timeline.Entry) bool { return e.Kind == timeline.Configured }); !strings.HasSuffix(e.What, ": the token ops was revoked") {
+	if e := a.node.timeline.FindLast(func(e *timeline.Entry) bool { return e.Kind == timeline.Configured }); !strings.HasSuffix(e.What, ": the token ops was revoked") {
 		t.Errorf("the revocation reads %q", e.What)
 	}
 	a.stop(t)

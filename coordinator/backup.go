@@ -12,15 +12,15 @@ const backupMountInterval = 5 * time.Second
 
 // watchBackupMount notes on which mount backup.to is. So this host's first backup already fails if
 // the share is gone, however the key was set and whoever has mounted the share.
-func (n *Node) watchBackupMount() {
-	for hasWarned := false; n.ctx.Err() == nil; _ = bounded.Sleep(n.ctx, backupMountInterval) {
-		dir := n.roster.Applied().Backup.To
+func (d *Daemon) watchBackupMount() {
+	for hasWarned := false; d.ctx.Err() == nil; _ = bounded.Sleep(d.ctx, backupMountInterval) {
+		dir := d.roster.Applied().Backup.To
 		if dir == "" {
 			continue
 		}
-		err := backupdir.NoteMount(dir, n.cfg.StateDir)
+		err := backupdir.NoteMount(dir, d.cfg.StateDir)
 		if err != nil && !hasWarned {
-			n.log.Warn().Err(err).Msg("cannot note the mount of backup.to, so a backup may not notice that it is missing")
+			d.log.Warn().Err(err).Msg("cannot note the mount of backup.to, so a backup may not notice that it is missing")
 		}
 		hasWarned = err != nil
 	}

@@ -63,8 +63,8 @@ func TestSpareFetchesCD(t *testing.T) {
 	_, err = p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "b"})
 	must.OK(t, err)
 	spare := p.nodes["c"].node
-	must.Come(t, "the end of the spare's part", spare.Driver("g").Needless)
-	spare.roster.Retire(spare.Driver("g"))
+	must.Come(t, "the end of the spare's part", spare.roster.Driver("g").Needless)
+	spare.roster.Retire(spare.roster.Driver("g"))
 	if _, err := os.Stat(missing); err == nil {
 		t.Error("the former spare has kept the VM's own CD")
 	}
@@ -73,7 +73,7 @@ func TestSpareFetchesCD(t *testing.T) {
 }
 
 func (p *testPair) listCards(host string) (cards []string) {
-	for _, card := range p.nodes[host].node.Driver("g").Config().Cards() {
+	for _, card := range p.nodes[host].node.roster.Driver("g").Config().Cards() {
 		cards = append(cards, card.Tap+" on "+card.Bridge)
 	}
 	return cards
@@ -213,7 +213,7 @@ func TestHeldTakeoverFromThirdHost(t *testing.T) {
 	p.VM("a").Die("host lost") // first, because a colod of these tests ends in order
 	p.await("b", "the held takeover", func(s api.PairStatus) bool { return s.Peer.State == "idle" })
 	p.crash("a")
-	must.Come(t, "the loss of host a", func() bool { return !c.node.Connected("a") && !p.nodes["b"].node.Connected("a") })
+	must.Come(t, "the loss of host a", func() bool { return !c.node.peers.Connected("a") && !p.nodes["b"].node.peers.Connected("a") })
 	_, err = p.do("c", pair.OpFailover)
 	must.OK(t, err)
 	p.await("b", "the takeover", func(s api.PairStatus) bool { return s.Speaker == "b" })

@@ -30,10 +30,10 @@ const (
 
 // watchCertificates reloads the host's certificates when their files have changed. Existing
 // connections continue, and new connections use the new certificates.
-func (n *Node) watchCertificates() {
+func (d *Daemon) watchCertificates() {
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	requests.Go(n.relayRenewalRequests)
+	requests.Go(d.relayRenewalRequests)
 	hup := make(chan os.Signal, 1)
 	signal.Notify(hup, syscall.SIGHUP)
 	defer signal.Stop(hup)
@@ -42,51 +42,51 @@ func (n *Node) watchCertificates() {
 	var errs certErrors
 	var warnedAt time.Time
 	etcdWarnedAt := map[string]time.Time{}
-	if _, err := n.id.Reload(); errs.report(err, true) {
-		n.badFiles.Store(&err)
-		n.log.Error().Err(err).Msg("colod has started with the last certificates that could be used, because those of the configuration cannot be")
+	if _, err := d.id.Reload(); errs.report(err, true) {
+		d.badFiles.Store(&err)
+		d.log.Error().Err(err).Msg("colod has started with the last certificates that could be used, because those of the configuration cannot be")
 	}
 	for {
-		if left := time.Until(n.id.Expires()); left < soonExpired && time.Since(warnedAt) > tellExpiry {
+		if left := time.Until(d.id.Expires()); left < soonExpired && time.Since(warnedAt) > tellExpiry {
 			warnedAt = time.Now()
-			ev := n.log.Warn().Time("expires", n.id.Expires())
+			ev := d.log.Warn().Time("expires", d.id.Expires())
 			if left < 0 {
 				ev.Msg("this host's certificate has expired: no other host will connect; run colod cert renew")
 			} else {
 				ev.Msg("this host's certificate expires soon; run colod cert renew")
 			}
 		}
-		for member, end := range n.ArbiterCertificates() {
+		for member, end := range d.arb.CertificateEnds() {
 			if time.Until(end) < soonExpired && time.Since(etcdWarnedAt[member]) > tellExpiry {
 				etcdWarnedAt[member] = time.Now()
-				n.log.Warn().Str("member", member).Time("expires", end).Msg("the certificate of this etcd member expires soon, and no takeover is possible without etcd: run colod cert renew")
+				d.log.Warn().Str("member", member).Time("expires", end).Msg("the certificate of this etcd member expires soon, and no takeover is possible without etcd: run colod cert renew")
 			}
 		}
 		asked := false
 		select {
-		case <-n.ctx.Done():
+		case <-d.ctx.Done():
 			return
 		case <-hup:
 			asked = true
 		case <-t.C:
 		}
-		changed, err := n.id.Reload()
+		changed, err := d.id.Reload()
 		if err == nil {
-			n.badFiles.Store(nil)
+			d.badFiles.Store(nil)
 		}
 		report := errs.report(err, asked)
 		switch {
 		case report:
-			n.badFiles.Store(&err)
-			n.log.Error().Err(err).Msg("the new certificates cannot be used; colod keeps the old ones")
+			d.badFiles.Store(&err)
+			d.log.Error().Err(err).Msg("the new certificates cannot be used; colod keeps the old ones")
 		case err != nil:
 			// The files may be only half replaced, or this error was logged already (see
 			// certErrors).
 		case changed:
 			warnedAt = time.Time{}
-			n.log.Info().Time("expires", n.id.Expires()).Msg("new certificates are in use; connections continue")
+			d.log.Info().Time("expires", d.id.Expires()).Msg("new certificates are in use; connections continue")
 		case asked:
-			n.log.Info().Time("expires", n.id.Expires()).Msg("the certificates have not changed")
+			d.log.Info().Time("expires", d.id.Expires()).Msg("the certificates have not changed")
 		}
 	}
 }
@@ -98,75 +98,71 @@ const renewalTrigger = "renew-certificates"
 // unfinished. From then on it is also how often the renewal is started while nothing changes.
 const replacementOverdue = 3 * time.Minute
 
-func (n *Node) isReplacementOverdue() bool {
-	since := n.replacing.Load()
+func (d *Daemon) isReplacementOverdue() bool {
+	since := d.replacing.Load()
 	return since != nil && time.Since(*since) > replacementOverdue
 }
 
 // relayRenewalRequests makes systemd start the renewal when colod cert renew on another host asks
 // for it, and when a replacement of the authorities has moved on. The daemon cannot renew by
 // itself, because it may neither read the authorities' keys nor write its certificates.
-func (n *Node) relayRenewalRequests() {
-	a, ok := n.arb.(*etcd.Arbiter)
+func (d *Daemon) relayRenewalRequests() {
+	a, ok := d.arb.(*etcd.Arbiter)
 	if !ok {
 		return
 	}
 	var relayed, relayedChange int64
 	var relayedAt time.Time
-	for n.pause(certificatesEvery) {
-		request, err := a.ReadRenewalRequest(n.ctx, n.cfg.Node)
+	for d.pause(certificatesEvery) {
+		request, err := a.ReadRenewalRequest(d.ctx, d.cfg.Node)
 		if err != nil {
 			continue // the supervision reports an unreachable etcd
 		}
-		replacement, err := a.ReadReplacement(n.ctx)
+		replacement, err := a.ReadReplacement(d.ctx)
 		if err != nil {
 			continue
 		}
-		n.replacement.Store(&replacement)
+		d.replacement.Store(&replacement)
 		isUnderWay := replacement.IsOpen && replacement.LostHost == ""
 		if isUnderWay {
-			n.replacing.CompareAndSwap(nil, new(time.Now()))
+			d.replacing.CompareAndSwap(nil, new(time.Now()))
 		} else {
-			n.replacing.Store(nil)
+			d.replacing.Store(nil)
 		}
 		isAsked := request != 0 && request != relayed
 		// A renewal that meets the witness's restart ends at once, so it is started again.
-		isRetried := isUnderWay && (!n.isReplacementOverdue() || time.Since(relayedAt) > replacementOverdue)
+		isRetried := isUnderWay && (!d.isReplacementOverdue() || time.Since(relayedAt) > replacementOverdue)
 		if !isAsked && !isRetried && replacement.Revision == relayedChange {
 			continue
 		}
 		relayed, relayedChange, relayedAt = request, replacement.Revision, time.Now()
-		if err := os.WriteFile(filepath.Join(n.cfg.RunDir, renewalTrigger), nil, 0o600); err != nil {
-			n.log.Warn().Err(err).Msg("another host asks for new certificates, and the renewal cannot be started: run colod cert renew here")
+		if err := os.WriteFile(filepath.Join(d.cfg.RunDir, renewalTrigger), nil, 0o600); err != nil {
+			d.log.Warn().Err(err).Msg("another host asks for new certificates, and the renewal cannot be started: run colod cert renew here")
 		}
 	}
 }
 
-// ArbiterCertificates returns when the certificates of the witness's members expire, by the
-// members' addresses.
-func (n *Node) ArbiterCertificates() map[string]time.Time { return n.arb.CertificateEnds() }
-
 // checkCertificate returns what will keep this host from connecting to the others: a certificate
 // that is not valid yet or expires soon, or files that cannot be used.
-func (n *Node) checkCertificate(context.Context) error {
-	leaf := n.id.Now().Cert.Leaf
+func (d *Daemon) checkCertificate(context.Context) error {
+	leaf := d.id.Now().Cert.Leaf
 	if why := certs.NotYet(leaf); why != "" {
 		return supervise.Certain(fmt.Errorf("this host's certificate %s, so no other host connects: set the clock, or run colod cert renew if the clock is right", why))
 	}
-	if err := n.badFiles.Load(); err != nil {
+	if err := d.badFiles.Load(); err != nil {
 		return supervise.Certain(fmt.Errorf("colod uses the last good certificates, because the new files cannot be used: %w", *err))
 	}
 	if end := certs.EndsSoon(leaf); end != "" {
 		err := fmt.Errorf("this host's certificate %s, and no other host connects after that: run colod cert renew", end)
 		return supervise.Certain(certs.ExpiryError{Err: err})
 	}
-	switch r := n.replacement.Load(); {
-	case r == nil || n.roster.IsRemoved(n.cfg.Node): // a removed host cannot see the replacement end
+	switch r := d.replacement.Load(); {
+	case r == nil || d.roster.IsRemoved(d.cfg.Node): // a removed host cannot see the replacement end
 	case r.IsOpen && r.LostHost != "":
 		return supervise.Certain(errors.New("the old keys still work, because " + certs.ExplainLostHost(r.LostHost)))
 	case r.Failure != "":
 		return supervise.Certain(fmt.Errorf("old keys still work, because an authority was not replaced: %s. If you have withdrawn them yourself, run colod cert replace --done", r.Failure))
-	case n.isReplacementOverdue():
+	case d.isReplacementOverdue():
 		return supervise.Certain(errors.New("the replacement of the authorities has not finished, so the old keys still work: colod cert replace shows what it waits for"))
 	}
 	return nil

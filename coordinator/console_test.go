@@ -81,7 +81,7 @@ func TestConsole(t *testing.T) {
 	must.OK(t, p.VM("b").Print("printed as secondary\n"))
 	before := "cut\nlast line\nlogin: typed by 0\ntyped by 1\n"
 	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		b, err := os.ReadFile(filepath.Join(p.nodes["b"].node.Driver("g").Console.Dir, "console.copy"))
+		b, err := os.ReadFile(filepath.Join(p.nodes["b"].node.roster.Driver("g").Console.Dir, "console.copy"))
 		if string(b) == before {
 			break
 		}

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,14 +17,11 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/driver/supervise"
 	"colod/coordinator/health/audit"
+	"colod/coordinator/health/events"
 	"colod/coordinator/health/notify"
-	"colod/coordinator/health/tally"
 	"colod/coordinator/host"
 	"colod/coordinator/host/platform"
-	"colod/coordinator/pair"
 	"colod/coordinator/peer"
-	"colod/coordinator/peer/fencing"
-	"colod/coordinator/peer/heartbeat"
 	"colod/coordinator/roster"
 	"colod/coordinator/server"
 	"colod/coordinator/trial"
@@ -39,11 +33,11 @@ import (
 	"colod/internal/vmid"
 )
 
-// This file has the daemon's start, its end and its status. A Node owns what a host has once: the
-// listener, the links to the other hosts, the client of the witness and the API server. Each VM has
-// a driver of its own, which the roster keeps. The files node_*.go have the Node's other jobs.
+// This file has the daemon's start and its end. The Daemon makes what a host has once, from the
+// bottom up, and gives each part the parts below it. Each VM has a driver of its own, which the
+// roster keeps.
 
-// Options configure a [Node].
+// Options configure a [Daemon].
 type Options struct {
 	Config   *config.Config
 	Version  string
@@ -65,8 +59,8 @@ type Options struct {
 	Notify func(state string)
 }
 
-// Node is the daemon of one host.
-type Node struct {
+// Daemon is the daemon of one host.
+type Daemon struct {
 	opt Options
 	// cfg is the configuration with which colod was started, including the site's settings.
 	// roster.Applied returns the current configuration.
@@ -76,39 +70,30 @@ type Node struct {
 	boot  uint64 // the number of this run of colod
 
 	roster *roster.Roster // which VMs this host serves, and with which settings
+	peers  *peer.Set      // the other hosts
+
+	// Made by open.
+	sup      *supervise.Supervisor
+	arb      roster.Witness
+	registry registry.Registry // nil if this kind of witness has none
+	audit    *audit.Log
+	timeline *events.Shared
+	trial    *trial.Node
+	server   *server.Server // the API and the web page
 
 	id       *certs.Identity
 	badFiles atomic.Pointer[error] // why the files of id cannot be used; nil if they can
 	// replacing is since when the daemon has seen a request to replace the authorities, or nil.
 	replacing   atomic.Pointer[time.Time]
 	replacement atomic.Pointer[etcd.Replacement] // as last read; nil before that
-	arb         roster.Witness
-	listener    *peer.Listener
-	server      *server.Server // the API and the web page
 
 	ctx    context.Context // ends with the daemon
 	cancel context.CancelFunc
 	work   sync.WaitGroup // the daemon's goroutines that belong to no VM
 
-	sup   *supervise.Supervisor
-	hb    *heartbeat.Service // nil: only the ctl connections show which hosts are alive
-	facts atomic.Pointer[registry.Node]
-	audit *audit.Log
-
-	timeline *sharedTimeline
-	fencing  fencing.Gate // decides for all VMs whether a lost host is switched off
-	link     sharedLink   // paces and orders the copies to other hosts
-
+	facts     atomic.Pointer[registry.Node]
 	fallbacks *fallback.Set // the host's fallbacks; ctx carries the set too
 
-	mu        sync.RWMutex
-	others    map[string]*otherHost // the other hosts, by name
-	beating   map[string]bool       // the hosts whose heartbeats arrive
-	refusedAt map[string]time.Time  // when each refusal was last logged
-	started   bool                  // a new link is started at once
-	closed    bool                  // no new link is made
-
-	trial    *trial.Node
 	notifier atomic.Pointer[notify.Notifier] // nil: no messages are sent
 	unwatch  []func()                        // end the checks of the notifier's channels
 
@@ -127,323 +112,230 @@ type Node struct {
 	features []string // what this host announces
 }
 
-// NewNode prepares the daemon. [Node.Run] runs it.
-func NewNode(opt Options) (*Node, error) {
-	n := &Node{
+// greetingWait is how long after the daemon's start a VM's boot waits for an unknown host to
+// describe itself.
+const greetingWait = 3 * time.Second
+
+// NewDaemon prepares the daemon. [Daemon.Run] runs it.
+func NewDaemon(opt Options) (*Daemon, error) {
+	d := &Daemon{
 		opt: opt, cfg: opt.Config, log: opt.Log, start: time.Now(),
-		others: map[string]*otherHost{}, beating: map[string]bool{},
 		changed: make(chan struct{}, 1), unknownHost: make(chan struct{}, 1), met: make(chan struct{}, 1), quit: make(chan bool, 1),
 		forgot: make(chan struct{}, 1), features: registry.Features(),
 	}
-	n.fencing.ListVMs, n.fencing.ReadRecord = n.listVMsOf, n.readRecord
-	n.link.open(n)
-	n.fallbacks = fallback.NewSet(n.log)
-	n.ctx, n.cancel = context.WithCancel(n.fallbacks.Attach(context.Background()))
-	n.boot = roster.MakeBoot()
-	n.roster = roster.Open(n.ctx, opt.Config, rosterDaemon{n}, n.log)
-	n.cfg = n.roster.Applied()
-	if n.opt.Notify == nil {
-		n.opt.Notify = func(string) {}
+	d.fallbacks = fallback.NewSet(d.log)
+	d.ctx, d.cancel = context.WithCancel(d.fallbacks.Attach(context.Background()))
+	d.boot = roster.MakeBoot()
+	d.roster = roster.Open(d.ctx, opt.Config, d, d.log)
+	d.cfg = d.roster.Applied()
+	if d.opt.Notify == nil {
+		d.opt.Notify = func(string) {}
 	}
-	if n.opt.Platform == nil {
-		n.opt.Platform = host.NewHost(n.cfg)
-		reportHostFallbacks(n.ctx)
+	if d.opt.Platform == nil {
+		d.opt.Platform = host.NewHost(d.cfg)
+		reportHostFallbacks(d.ctx)
 	}
-	return n, nil
+	links := peer.Options{Config: d.cfg, Own: d.roster, Handler: d, Version: opt.Version, Boot: d.boot, Heartbeats: opt.Heartbeats, Log: d.log}
+	// Only a daemon with real VMs waits, because tests often start a VM before its other host.
+	if _, isReal := d.opt.Platform.(*host.Host); isReal {
+		links.AwaitUntil = d.start.Add(greetingWait)
+	}
+	d.peers = peer.NewSet(d.ctx, links)
+	return d, nil
 }
 
 // Stop asks Run to end. withGuests also shuts down the VMs whose primary is on this host.
-func (n *Node) Stop(withGuests bool) {
-	n.quitOnce.Do(func() { n.quit <- withGuests })
+func (d *Daemon) Stop(withGuests bool) {
+	d.quitOnce.Do(func() { d.quit <- withGuests })
 }
 
 // Run runs the daemon until ctx ends or Stop is called. A VM whose primary is on this host keeps
 // running afterwards, whether it was protected or not. If the host is shutting down, such a VM is
 // handed over first.
-func (n *Node) Run(ctx context.Context) error {
-	start := beginStart(n.cfg.RunDir)
-	if !n.awaitStart(ctx, start) {
-		return n.close()
+func (d *Daemon) Run(ctx context.Context) error {
+	start := beginStart(d.cfg.RunDir)
+	if !d.awaitStart(ctx, start) {
+		return d.close()
 	}
-	if err := n.open(); err != nil {
-		return errors.Join(err, n.close())
+	if err := d.open(); err != nil {
+		return errors.Join(err, d.close())
 	}
 	// The start counts as successful after startedAfter, or if the daemon ends in order before that
-	// (node_starts.go).
+	// (starts.go).
 	defer start.succeeded()
 	defer time.AfterFunc(startedAfter, start.succeeded).Stop()
-	n.opt.Notify("READY=1")
-	n.log.Info().Str("node", n.cfg.Node).Str("version", n.opt.Version).Str("listen", n.cfg.Listen).
-		Str("api", n.cfg.API.Socket).Int("pairs", len(n.Drivers())).Msg("colod runs")
-	stopWatch := n.feedSystemd()
-	withGuests := n.opt.WithGuests
+	d.opt.Notify("READY=1")
+	d.log.Info().Str("node", d.cfg.Node).Str("version", d.opt.Version).Str("listen", d.cfg.Listen).
+		Str("api", d.cfg.API.Socket).Int("pairs", len(d.roster.Drivers())).Msg("colod runs")
+	stopWatch := d.feedSystemd()
+	withGuests := d.opt.WithGuests
 	select {
 	case <-ctx.Done():
-		if n.opt.HostEnds != nil && n.opt.HostEnds(context.Background()) {
-			if err := n.HandOver(context.Background(), stopHandover); err != nil {
-				n.log.Error().Err(err).Msg("not all VMs were handed over")
+		if d.opt.HostEnds != nil && d.opt.HostEnds(context.Background()) {
+			if err := d.HandOver(context.Background(), stopHandover); err != nil {
+				d.log.Error().Err(err).Msg("not all VMs were handed over")
 			}
 		}
-	case w := <-n.quit:
+	case w := <-d.quit:
 		withGuests = withGuests || w
-		n.reachable.Store(true) // a deliberate stop, and not a restart by systemd
+		d.reachable.Store(true) // a deliberate stop, and not a restart by systemd
 	}
-	n.opt.Notify("STOPPING=1")
+	d.opt.Notify("STOPPING=1")
 	// The VMs' grace periods limit the wait, and may be longer than TimeoutStopSec=.
 	if withGuests {
-		n.opt.Notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (time.Hour + time.Minute).Microseconds()))
+		d.opt.Notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (time.Hour + time.Minute).Microseconds()))
 	}
-	n.log.Info().Bool("with_guests", withGuests).Msg("colod is being stopped")
+	d.log.Info().Bool("with_guests", withGuests).Msg("colod is being stopped")
 	began := time.Now()
-	n.restDrivers(withGuests)
+	d.restDrivers(withGuests)
 	stopWatch()
-	err := n.close()
-	n.log.Info().Dur("took_ms", time.Since(began)).Msg("colod has ended")
+	err := d.close()
+	d.log.Info().Dur("took_ms", time.Since(began)).Msg("colod has ended")
 	return err
 }
 
 // open starts all parts of the daemon. close ends the parts that were started, also after an error.
-func (n *Node) open() error {
+func (d *Daemon) open() error {
 	var err error
-	if n.id, err = certs.LoadKept(n.cfg.TLS.CA, n.cfg.TLS.Cert, n.cfg.TLS.Key, n.cfg.KeptCertificate("node"), n.cfg.Node); err != nil {
+	if d.id, err = certs.LoadKept(d.cfg.TLS.CA, d.cfg.TLS.Cert, d.cfg.TLS.Key, d.cfg.KeptCertificate("node"), d.cfg.Node); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(n.cfg.RunDir, 0o755); err != nil {
+	if err := os.MkdirAll(d.cfg.RunDir, 0o755); err != nil {
 		return fmt.Errorf("make run_dir: %w", err)
 	}
-	if err := atomicfile.MkdirAll(n.cfg.StateDir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(d.cfg.StateDir, 0o700); err != nil {
 		return fmt.Errorf("make state_dir: %w", err)
 	}
-	for _, w := range n.cfg.Warnings {
-		n.log.Error().Str("key", w.Key).Msg("colod runs, but its configuration is not safe: " + w.String())
+	for _, w := range d.cfg.Warnings {
+		d.log.Error().Str("key", w.Key).Msg("colod runs, but its configuration is not safe: " + w.String())
 	}
-	n.sup = supervise.Start(n.log)
-	if n.arb = n.opt.Arbiter; n.arb == nil {
-		if n.arb, err = openArbiter(n.ctx, n.cfg, n.log, n.doubtArbiter); err != nil {
+	d.sup = supervise.Start(d.log)
+	if d.arb = d.opt.Arbiter; d.arb == nil {
+		if d.arb, err = openArbiter(d.ctx, d.cfg, d.log, d.doubtArbiter); err != nil {
 			return err
 		}
 	}
-	n.audit = audit.Open(filepath.Join(n.cfg.StateDir, "audit.log"), n.cfg.Node, n.log)
-	n.timeline = openTimeline(n)
-	n.server, err = server.Open(server.Options{
-		Node: n, Config: n.cfg, Version: n.opt.Version, Program: n.opt.Program, Since: n.start, Identity: n.id, Audit: n.audit, Supervision: n.sup, Log: n.log,
+	d.registry, _ = d.arb.(registry.Registry)
+	d.audit = audit.Open(filepath.Join(d.cfg.StateDir, "audit.log"), d.cfg.Node, d.log)
+	d.timeline = events.OpenShared(d.ctx, d.cfg.StateDir, d.cfg.Node, d.peers, d.log)
+	d.trial = d.newTrial()
+	d.server, err = server.Open(server.Options{
+		Daemon: d, Roster: d.roster, Peers: d.peers, Timeline: d.timeline, Trial: d.trial, Witness: d.arb, Registry: d.registry,
+		Config: d.cfg, Version: d.opt.Version, Program: d.opt.Program, Since: d.start, Identity: d.id, Audit: d.audit, Supervision: d.sup, Log: d.log,
 	})
 	if err != nil {
 		return err
 	}
-	if n.listener, err = peer.Listen(n.listenAddrs(), n.log); err != nil {
+	if err := d.peers.Listen(d.id, d.arb); err != nil {
 		return err
 	}
-	n.timeline.recordStart()
-	n.listener.Nodes(n.isNode)
-	n.listener.Handle(peer.ClassCtl, n.handleCtl)
-	n.listener.Handle(peer.ClassNet, n.handleNet)
-	n.listener.Handle(peer.ClassState, n.handleState)
-	n.listener.Handle(peer.ClassDisk, n.handleDisk)
-	n.listener.Handle(peer.ClassAPI, n.handleAPI)
-	n.trial = n.newTrial()
-	n.listener.Handle(peer.ClassTrial, n.trial.Handle)
-	n.openHeartbeats()
-	for i := range n.cfg.Pairs {
-		for _, p := range n.cfg.Pairs[i].Nodes {
-			n.addHost(p)
+	d.timeline.RecordStart()
+	d.peers.OpenHeartbeats()
+	for i := range d.cfg.Pairs {
+		for _, p := range d.cfg.Pairs[i].Nodes {
+			d.peers.Add(p)
 		}
 	}
-	n.roster.OpenPairs(n.opt.Platform, n.arb, n.sup)
-	n.trial.Resume()
-	n.superviseNode()
-	n.openNotify()
-	n.startLinks()
-	n.listener.Serve()
-	n.server.Serve()
-	n.roster.Start()
-	go n.timeline.keepAlive() // close does not wait for it, because it may hang with the disk
-	go n.watchBackupMount()   // it may hang with the disk too
-	for _, job := range []func(){n.tellFacts, n.timeline.catchUp, n.keepRegistry, n.watchCertificates, func() { n.trial.Keep(n.ctx) }} {
-		n.work.Go(job)
+	d.roster.OpenPairs(roster.Parts{Platform: d.opt.Platform, Witness: d.arb, Registry: d.registry, Supervision: d.sup, Peers: d.peers, Boot: d.boot})
+	d.trial.Resume()
+	d.superviseHost()
+	d.openNotify()
+	d.peers.Start()
+	d.server.Serve()
+	d.roster.Start()
+	go d.timeline.KeepAlive() // close does not wait for it, because it may hang with the disk
+	go d.watchBackupMount()   // it may hang with the disk too
+	for _, job := range []func(){d.tellFacts, d.timeline.CatchUp, d.keepRegistry, d.watchCertificates, func() { d.trial.Keep(d.ctx) }} {
+		d.work.Go(job)
 	}
 	return nil
 }
 
-func (n *Node) newDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
-	return driver.New(driver.Options{
-		Pair: p, Node: n.cfg, Platform: n.opt.Platform, Arbiter: n.arb, Identity: n.id, Network: driverNetwork{n}, Boot: boot,
-		IsNightly:  func() bool { return n.roster.Applied().Backup.To != "" },
-		StartVM:    func(ctx context.Context) error { return server.StartWished(ctx, n.server, p.Name) },
-		VMIdentity: func() *vmid.VMIdentity { return n.roster.VMIdentity(p.Name) },
-		Log:        n.log, Publish: n.publish, Audit: n.audit, Supervision: n.sup, Outside: n.Registry() != nil && !trial.Is(p.Name),
-	})
+// hostParts are the parts of the host that a driver uses. Together they are a driver.Network.
+type hostParts struct {
+	*peer.Set
+	*roster.Roster
+	*events.Shared
+	*Daemon
 }
 
-func (n *Node) startLinks() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.started = true
-	for _, o := range n.others {
-		o.link.Start()
-	}
+// NewDriver makes the driver of the VM with the entry p. For boot, see roster.MakeBoot.
+func (d *Daemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
+	return driver.New(driver.Options{
+		Pair: p, Node: d.cfg, Platform: d.opt.Platform, Arbiter: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
+		IsNightly:  func() bool { return d.roster.Applied().Backup.To != "" },
+		StartVM:    func(ctx context.Context) error { return server.StartWished(ctx, d.server, p.Name) },
+		VMIdentity: func() *vmid.VMIdentity { return d.roster.VMIdentity(p.Name) },
+		Log:        d.log, Publish: d.publish, Audit: d.audit, Supervision: d.sup, Outside: d.registry != nil && !trial.Is(p.Name),
+	})
 }
 
 // publish passes a VM's event to the API. Unless the event is routine, it also updates the registry
 // and the status that systemd shows.
-func (n *Node) publish(e api.Event, routine bool) {
-	n.server.Publish(e, routine)
+func (d *Daemon) publish(e api.Event, routine bool) {
+	d.server.Publish(e, routine)
 	if routine {
 		return
 	}
-	n.wakeRegistry()
-	n.opt.Notify(fmt.Sprintf("STATUS=VM %s is %s: %s", e.Pair, e.State, e.Reason))
+	d.WakeRegistry()
+	d.opt.Notify(fmt.Sprintf("STATUS=VM %s is %s: %s", e.Pair, e.State, e.Reason))
 }
 
-// wakeRegistry makes keepRegistry write the registry soon.
-func (n *Node) wakeRegistry() {
+// WakeRegistry makes keepRegistry write the registry soon.
+func (d *Daemon) WakeRegistry() { wake(d.changed) }
+
+// wake signals a channel that has room for one signal, and never waits.
+func wake(ch chan<- struct{}) {
 	select {
-	case n.changed <- struct{}{}:
+	case ch <- struct{}{}:
 	default:
 	}
 }
 
 // restDrivers prepares all drivers for the end of the daemon. withGuests also shuts down the VMs
 // whose primary is on this host.
-func (n *Node) restDrivers(withGuests bool) {
-	for _, host := range n.peers() {
+func (d *Daemon) restDrivers(withGuests bool) {
+	for _, host := range d.peers.Names() {
 		// If the other host is dead, its loss must be reported first. Otherwise a secondary on this
 		// host would end what may be the VM's last copy.
-		n.loseUnlessAlive(host)
+		d.peers.LoseUnlessAlive(host)
 	}
-	n.timeline.recordStop()
-	n.roster.EndChanges()
+	d.timeline.RecordStop(d.hostEnds.Load() != nil)
+	d.roster.EndChanges()
 	var wg sync.WaitGroup
-	for _, d := range n.Drivers() {
-		wg.Go(func() { d.Rest(withGuests) })
+	for _, drv := range d.roster.Drivers() {
+		wg.Go(func() { drv.Rest(withGuests) })
 	}
 	wg.Wait()
 }
 
 // close ends everything that open started.
-func (n *Node) close() error {
-	n.roster.EndChanges()
-	n.cancel()
-	n.mu.Lock()
-	n.closed = true
-	n.mu.Unlock()
-	n.roster.Close()
-	n.work.Wait()
-	n.notifier.Load().Close()
-	if n.sup != nil {
-		n.sup.Close()
+func (d *Daemon) close() error {
+	d.roster.EndChanges()
+	d.cancel()
+	d.peers.Seal()
+	d.roster.Close()
+	d.work.Wait()
+	d.notifier.Load().Close()
+	if d.sup != nil {
+		d.sup.Close()
 	}
 	var errs []error
-	if n.server != nil {
-		errs = append(errs, n.server.Stop())
+	if d.server != nil {
+		errs = append(errs, d.server.Stop())
 	}
-	n.mu.RLock()
-	links := slices.Collect(maps.Values(n.others))
-	n.mu.RUnlock()
-	for _, o := range links {
-		o.link.Close()
+	errs = append(errs, d.peers.Close())
+	for _, drv := range d.roster.Drivers() {
+		errs = append(errs, drv.Close(d.reachable.Load()))
 	}
-	if n.hb != nil {
-		errs = append(errs, n.hb.Close())
+	if d.server != nil {
+		errs = append(errs, d.server.Close())
 	}
-	for _, o := range links {
-		if c := o.call.Load(); c != nil {
-			c.end()
-		}
+	if d.timeline != nil {
+		errs = append(errs, d.timeline.Close())
 	}
-	if n.listener != nil {
-		if err := n.listener.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
-			errs = append(errs, err)
-		}
-	}
-	for _, d := range n.Drivers() {
-		errs = append(errs, d.Close(n.reachable.Load()))
-	}
-	if n.server != nil {
-		errs = append(errs, n.server.Close())
-	}
-	if n.timeline != nil {
-		errs = append(errs, n.timeline.book.Close())
-	}
-	if n.arb != nil && n.opt.Arbiter == nil {
-		errs = append(errs, n.arb.Close())
+	if d.arb != nil && d.opt.Arbiter == nil {
+		errs = append(errs, d.arb.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// Status returns the status of this host and of its VMs.
-func (n *Node) Status() api.NodeStatus {
-	st := api.NodeStatus{Node: n.cfg.Node, Version: n.opt.Version, Since: api.Moment(n.start), Pairs: []api.PairStatus{}, Warnings: slices.Concat(n.roster.Applied().Warnings, n.roster.ListWarnings())}
-	st.Fallbacks = n.fallbacks.List()
-	if n.sup != nil {
-		st.Supervision = n.sup.Status()
-	}
-	st.Pairs = append(append(st.Pairs, collectStatuses(n.Drivers(), n.statusOf)...), n.roster.ListIdleStatuses()...)
-	return st
-}
-
-// collectStatuses queries all drivers at the same time, because each driver that hangs takes its
-// whole timeout. It leaves out a status for which the function of returns false.
-func collectStatuses(ds []*driver.Driver, of func(*driver.Driver) (api.PairStatus, bool)) []api.PairStatus {
-	all, known := make([]api.PairStatus, len(ds)), make([]bool, len(ds))
-	var wg sync.WaitGroup
-	for i, d := range ds {
-		wg.Go(func() { all[i], known[i] = of(d) })
-	}
-	wg.Wait()
-	kept := all[:0]
-	for i := range all {
-		if known[i] {
-			kept = append(kept, all[i])
-		}
-	}
-	return kept
-}
-
-// PairStatus returns the status of a VM, and whether this host knows the VM.
-func (n *Node) PairStatus(name string) (api.PairStatus, bool) {
-	d := n.Driver(name)
-	if d != nil {
-		return n.statusOf(d)
-	}
-	for _, st := range n.roster.ListIdleStatuses() {
-		if st.Pair == name {
-			return st, true
-		}
-	}
-	return api.PairStatus{}, false
-}
-
-// statusOf returns a driver's status, completed with what only the daemon knows: settings, backups,
-// and the links to the other hosts.
-func (n *Node) statusOf(d *driver.Driver) (api.PairStatus, bool) {
-	st, ok := d.Status()
-	st.Identity, st.NewestBackup = n.roster.VMIdentity(st.Pair), n.timeline.findNewestBackup(&st)
-	if st.Halted == "" {
-		st.Halted = pausedByDisk(&st)
-	}
-	// If the lag of the guest's clock has not been measured, show the sum of the VM's pauses.
-	if lost, _ := d.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
-		st.TimeLostMS = lost.Milliseconds()
-	}
-	st.Pending, st.Undone = n.roster.ListPending(st.Pair), n.roster.DescribeUndone(st.Pair)
-	st.EndsWithHost = st.Role == pair.Speaker.String() && !st.Protected()
-	for i := range st.Peers {
-		p := &st.Peers[i]
-		if o := n.otherNode(p.Node); o != nil {
-			p.RTTUS = tally.US(o.link.RTT())
-			p.Version = o.link.PeerVersion()
-			p.Paths = n.paths(p.Node)
-			if !p.Up {
-				p.Error = o.link.Trouble()
-			}
-		}
-		if p.Node == st.Peer.Node {
-			st.Peer = *p
-			if p.Up && st.Protected() {
-				st.Fallbacks = fallback.AddRemote(st.Fallbacks, n.listRemoteFallbacks(p.Node, &st), p.Node)
-			}
-		}
-	}
-	return st, ok
 }

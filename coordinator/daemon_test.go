@@ -73,7 +73,7 @@ type testNode struct {
 	cancel context.CancelFunc
 	done   chan error
 
-	node    *Node
+	node    *Daemon
 	crashed atomic.Bool
 	stuck   atomic.Pointer[stuckWord]
 	lacks   string // a feature that the host does not announce
@@ -143,7 +143,7 @@ func (p *testPair) prepare(name string) *testNode {
 
 func (p *testPair) launch(n *testNode) {
 	p.T.Helper()
-	node, err := NewNode(Options{
+	node, err := NewDaemon(Options{
 		Config: n.cfg, Version: "test", Platform: n.plat, Log: zerolog.New(n.log).With().Timestamp().Logger(), Arbiter: p.arbiter,
 		Notify:   n.notify,
 		HostEnds: func(context.Context) bool { return p.hostEnds.Load() },
@@ -435,7 +435,7 @@ func TestWrongCertificates(t *testing.T) {
 	p := newTestPair(t)
 	p.WriteCerts("a", "z", p.CA)
 	cfg := p.Config("a")
-	node, err := NewNode(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
+	node, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
 	must.OK(t, err)
 	if err := node.Run(context.Background()); err == nil || !strings.Contains(err.Error(), `not for host "a"`) {
 		t.Errorf("start with the certificate of z: %v", err)
@@ -469,7 +469,7 @@ func TestSecondDaemonIsRefused(t *testing.T) {
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
 	cfg := p.Config("a")
-	node, err := NewNode(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
+	node, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
 	must.OK(t, err)
 	if err := node.Run(context.Background()); err == nil || !strings.Contains(err.Error(), "another colod is running") {
 		t.Errorf("second daemon: %v", err)

@@ -131,7 +131,7 @@ func TestAbandonedEntry(t *testing.T) {
 		p.awaitValue("b", "h", "network.tap", "vm1")
 	}
 	_, err := p.nodes["a"].client.ChangeSite(t.Context(), takeBack)
-	if must.OK(t, err); p.nodes["b"].node.Driver("h") != nil {
+	if must.OK(t, err); p.nodes["b"].node.roster.Driver("h") != nil {
 		t.Error("b has kept the VM")
 	}
 

@@ -1,13 +1,15 @@
 package coordinator
 
 import (
+	"encoding/json"
 	"maps"
-	"math"
 	"runtime"
 	"slices"
 	"time"
 
 	"colod/coordinator/driver"
+	"colod/coordinator/health/notify"
+	"colod/coordinator/peer"
 	"colod/coordinator/site/placement"
 	"colod/coordinator/witness/registry"
 	"colod/internal/sys/procstat"
@@ -15,39 +17,64 @@ import (
 )
 
 // This file describes the host: its QEMU, processors, memory and features. The description goes to
-// the registry and to the other hosts, which use it to choose a host for a secondary.
+// the registry and to the other hosts, which use it to choose a host for a secondary. Hosts send it
+// to each other in the facts message, together with the state of their VMs.
+
+// factsKind is the kind of the message in which a host describes itself.
+const factsKind = "facts"
+
+// facts is the message in which a host describes itself and its VMs.
+type facts struct {
+	Node  registry.Node   `json:"node"`
+	Views []registry.View `json:"views"`           // null: not included in this message
+	Tries bool            `json:"tries,omitempty"` // always true; see registry/features.go
+	// Told is what administrators were notified of, by VM.
+	Told map[string]notify.Told `json:"told,omitempty"`
+	// TimeLost is the time that each VM's clock has lost, for the VMs whose primary is on the
+	// sender.
+	TimeLost map[string]time.Duration `json:"time_lost,omitempty"`
+	// Site is the digest of the sender's description of the site.
+	Site string `json:"site,omitempty"`
+	// Timeline is the digest of the sender's timeline.
+	Timeline string `json:"timeline,omitempty"`
+	// Fallbacks are the fallbacks of the VMs on the sender, by VM.
+	Fallbacks map[string]peer.VMFallbacks `json:"fallbacks,omitempty"`
+}
+
+// factsEvery is how often the facts message is sent.
+const factsEvery = 10 * time.Second
 
 // learnFacts finds out what the host's QEMU and processors can run, and stores the result.
-func (n *Node) learnFacts() {
-	f := n.opt.Platform.Facts(n.ctx, n.roster.Applied().OwnQEMU())
-	if n.ctx.Err() == nil {
-		n.facts.Store(&f)
+func (d *Daemon) learnFacts() {
+	f := d.opt.Platform.Facts(d.ctx, d.roster.Applied().OwnQEMU())
+	if d.ctx.Err() == nil {
+		d.facts.Store(&f)
 	}
 }
 
 // entry returns this host's description of itself.
-func (n *Node) entry() registry.Node {
+func (d *Daemon) entry() registry.Node {
 	var e registry.Node
-	if learned := n.facts.Load(); learned != nil {
+	if learned := d.facts.Load(); learned != nil {
 		e = *learned
 	}
-	e.Name, e.Boot, e.Updated, e.Colod, e.Domain = n.cfg.Node, n.boot, time.Now(), n.opt.Version, n.cfg.Domain
-	e.CPUs, e.Spare, e.Answers = runtime.NumCPU(), n.cfg.Spare.Bridge != "", slices.Clone(n.features)
+	e.Name, e.Boot, e.Updated, e.Colod, e.Domain = d.cfg.Node, d.boot, time.Now(), d.opt.Version, d.cfg.Domain
+	e.CPUs, e.Spare, e.Answers = runtime.NumCPU(), d.cfg.Spare.Bridge != "", slices.Clone(d.features)
 	if e.Spare {
-		e.Env = slices.Sorted(maps.Keys(n.roster.Applied().OwnEnv()))
+		e.Env = slices.Sorted(maps.Keys(d.roster.Applied().OwnEnv()))
 	}
-	self := n.roster.Self()
+	self := d.roster.Self()
 	e.Address, e.Paths = self.Address, self.Paths
 	e.MemTotal, e.MemFree, _ = procstat.HostMemory() // unknown memory counts as no memory
 	e.MemShort = relay.MemoryIsShort()
-	e.MemFree = driver.Unreserved(e.MemFree, n.Drivers())
+	e.MemFree = driver.Unreserved(e.MemFree, d.roster.Drivers())
 	inMaintenance := 0
-	for _, d := range n.Drivers() {
-		e.Pairs = append(e.Pairs, d.Name())
-		if d.VM() != nil {
+	for _, drv := range d.roster.Drivers() {
+		e.Pairs = append(e.Pairs, drv.Name())
+		if drv.VM() != nil {
 			e.Running++
 		}
-		if d.Maintained() {
+		if drv.Maintained() {
 			inMaintenance++
 		}
 	}
@@ -57,14 +84,65 @@ func (n *Node) entry() registry.Node {
 	return e
 }
 
-// factsOf returns a host's description, and what follows from it for the choice of a host.
-func factsOf(e *registry.Node) placement.Facts {
-	// A host that lists no accelerator has not finished learnFacts yet.
-	return placement.Facts{Node: *e, Starting: len(e.Accel) == 0, TooOld: e.ExplainTooOld(), NoAgentPort: e.LacksAgentPort()}
+// Own returns the facts of this host.
+func (d *Daemon) Own() placement.Facts {
+	e := d.entry()
+	f := peer.FactsOf(&e)
+	f.Maintenance = "" // as in peer.Set.Candidates
+	return f
 }
 
-// unknownFacts returns the facts of a host that has not described itself. They rule the host out
-// only for a VM with the guest agent's port, if the host was never seen to know that port.
-func (n *Node) unknownFacts(name string) placement.Facts {
-	return placement.Facts{Name: name, MemTotal: math.MaxUint64, MemFree: math.MaxUint64, NoAgentPort: !n.hasAgentPortNote(name)}
+func (d *Daemon) sendFacts(to string) {
+	pairs := collectStatuses(d.roster.Drivers(), (*driver.Driver).Status)
+	f := facts{Node: d.entry(), Views: makeViews(pairs), Fallbacks: peer.CollectFallbacks(pairs), Tries: true, Told: d.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: d.roster.Digest()}
+	for _, drv := range d.roster.Drivers() {
+		if lost, primary := drv.TimeLost(); primary {
+			f.TimeLost[drv.Name()] = lost
+		}
+	}
+	f.Timeline = d.timeline.Digest()
+	d.peers.Send(to, peer.NodeItself, factsKind, f)
+}
+
+// tellFacts sends this host's facts to all connected hosts: regularly, and whenever a host
+// connects.
+func (d *Daemon) tellFacts() {
+	t := time.NewTicker(factsEvery)
+	defer t.Stop()
+	for {
+		d.learnFacts()
+		for _, name := range d.peers.Names() {
+			if d.peers.Connected(name) {
+				d.sendFacts(name)
+			}
+		}
+		select {
+		case <-d.ctx.Done():
+			return
+		case <-t.C:
+		case <-d.met:
+		}
+	}
+}
+
+// takeFacts gives each part of the daemon its share of another host's facts message.
+func (d *Daemon) takeFacts(from string, body []byte) {
+	var f facts
+	if err := json.Unmarshal(body, &f); err != nil || f.Node.Name != from {
+		d.log.Warn().Str("peer", from).Err(err).Msg("the other host's description of itself cannot be read")
+		return
+	}
+	d.timeline.CompareDigest(from, f.Timeline)
+	d.notifier.Load().Heard(f.Told)
+	for name, lost := range f.TimeLost {
+		if drv := d.roster.Driver(name); drv != nil {
+			drv.InheritTimeLost(lost)
+		}
+	}
+	f.Node.Updated = time.Now() // by this host's clock, so that it gives the entry's age
+	isKnown := d.peers.Keep(from, &peer.Report{Entry: f.Node, Site: f.Site, Views: f.Views, Fallbacks: f.Fallbacks})
+	// If the two hosts have different settings of the site, the roster has to exchange them.
+	if isKnown && f.Site != "" && f.Site != d.roster.Digest() {
+		d.roster.Wake()
+	}
 }

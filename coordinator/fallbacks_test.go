@@ -1,10 +1,7 @@
 package coordinator
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"colod/coordinator/api"
@@ -32,19 +29,5 @@ func TestBothHostsShowFallbacks(t *testing.T) {
 	p.crash("b")
 	if st := p.awaitState("a", "solo", "speaker"); has(st.Fallbacks, fallback.SecondaryMemory, "b") {
 		t.Errorf("without a secondary: %v", st.Fallbacks)
-	}
-}
-
-// TestFallbacksFitIntoFacts: neither many VMs nor a long cause keeps the host's facts from being
-// sent.
-func TestFallbacksFitIntoFacts(t *testing.T) {
-	t.Parallel()
-	pairs := []api.PairStatus{{Pair: "long", Fallbacks: []fallback.Fallback{{Cause: strings.Repeat("x", 1<<20)}}}}
-	for i := range 500 {
-		pairs = append(pairs, api.PairStatus{Pair: fmt.Sprint("vm", i), Fallbacks: []fallback.Fallback{{Fix: fallback.PrimaryMemory.Fix}}})
-	}
-	sent := collectFallbacks(pairs)
-	if text, err := json.Marshal(sent); err != nil || len(text) > mostFallbackBytes+1 || len(sent) < 20 {
-		t.Errorf("%d VMs in %d bytes: %v", len(sent), len(text), err)
 	}
 }

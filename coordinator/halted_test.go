@@ -94,7 +94,7 @@ func TestCrashOfASecondaryOutlivesColod(t *testing.T) {
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	crashes := p.nodes["b"].node.Driver("g").Crashes
+	crashes := p.nodes["b"].node.roster.Driver("g").Crashes
 	_, err := p.do("a", pair.OpPause) // so no checkpoint comes
 	must.OK(t, err)
 	p.VM("b").Crash()

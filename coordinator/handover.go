@@ -16,20 +16,20 @@ const stopHandover = 20 * time.Second
 
 // HandOver prepares for the shutdown of this host, within the given time. VMs whose primary is on
 // this host are moved to other hosts, or shut down. From then on this host accepts no VM.
-func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
-	n.log.Warn().Dur("within_ms", within).Msg("this host is being shut down: VMs are handed over to other hosts, or shut down if none can take them")
+func (d *Daemon) HandOver(ctx context.Context, within time.Duration) error {
+	d.log.Warn().Dur("within_ms", within).Msg("this host is being shut down: VMs are handed over to other hosts, or shut down if none can take them")
 	now := time.Now()
-	n.hostEnds.Store(&now)
+	d.hostEnds.Store(&now)
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	// A running reload stops after the VM that it is working on.
-	ds := n.roster.AwaitDrivers()
+	ds := d.roster.AwaitDrivers()
 	errs := make([]error, len(ds))
 	var wg sync.WaitGroup
-	for i, d := range ds {
+	for i, drv := range ds {
 		wg.Go(func() {
-			if err := d.Ask(ctx, pair.Ask{Op: pair.OpHandover, Grace: d.Config().VM.Grace.D(), Within: within}); err != nil {
-				errs[i] = fmt.Errorf("VM %s: %w", d.Name(), err)
+			if err := drv.Ask(ctx, pair.Ask{Op: pair.OpHandover, Grace: drv.Config().VM.Grace.D(), Within: within}); err != nil {
+				errs[i] = fmt.Errorf("VM %s: %w", drv.Name(), err)
 			}
 		})
 	}
@@ -37,8 +37,8 @@ func (n *Node) HandOver(ctx context.Context, within time.Duration) error {
 	return errors.Join(errs...)
 }
 
-// departs reports whether this host is about to shut down.
-func (n *Node) departs() bool {
-	since := n.hostEnds.Load()
+// Departs reports whether this host is about to shut down.
+func (d *Daemon) Departs() bool {
+	since := d.hostEnds.Load()
 	return since != nil && time.Since(*since) < pair.HostEndWait
 }

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"colod/coordinator/api"
 	"colod/internal/test/must"
@@ -82,20 +81,4 @@ func TestHandOver(t *testing.T) {
 	p.endHost("a")
 	p.start("a")
 	p.protected("b", "a")
-}
-
-func TestTimeOfSystemd(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]time.Duration{
-		"5min": 5 * time.Minute, "1min 30s": 90 * time.Second, "45s": 45 * time.Second, "1h 500ms": time.Hour + 500*time.Millisecond, "infinity": time.Hour,
-	} {
-		if got, err := timeSpan(text); err != nil || got != want {
-			t.Errorf("%s: %v, %v", text, got, err)
-		}
-	}
-	for state, want := range map[string]bool{"running": false, "degraded": false, "starting": false, "stopping": true, "maintenance": true, "": false, "unknown": false} {
-		if hostEndsIn(state) != want {
-			t.Errorf("%q: %v", state, !want)
-		}
-	}
 }

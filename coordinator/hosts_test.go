@@ -54,7 +54,7 @@ func (p *testPair) awaitLinks(hosts ...string) {
 	p.T.Helper()
 	for _, name := range hosts {
 		for _, other := range hosts {
-			must.Come(p.T, "the link from "+name+" to "+other, func() bool { return name == other || p.nodes[name].node.Peer(other) != nil })
+			must.Come(p.T, "the link from "+name+" to "+other, func() bool { return name == other || p.nodes[name].node.peers.Peer(other) != nil })
 		}
 	}
 }
@@ -106,7 +106,7 @@ func (p *testPair) switchOff(hosts ...string) {
 	}
 	for _, name := range hosts {
 		n := p.nodes[name]
-		vms := n.node.PairNames()
+		vms := n.node.roster.PairNames()
 		n.stop(p.T)
 		for _, vm := range vms {
 			if v := p.Hosts.VM(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
@@ -197,7 +197,7 @@ func TestOwnEntryIsGuarded(t *testing.T) {
 	_, err := a.client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
 	must.OK(t, err)
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Remove: true})
-	if must.OK(t, err); a.node.Driver("h") != nil || p.nodes["b"].node.Driver("h") != nil {
+	if must.OK(t, err); a.node.roster.Driver("h") != nil || p.nodes["b"].node.roster.Driver("h") != nil {
 		t.Error("a host has kept the deleted VM")
 	}
 }
@@ -260,7 +260,7 @@ func (p *testPair) awaitHosts(name string, hosts ...string) {
 	p.T.Helper()
 	for _, host := range hosts {
 		p.awaitPair(host, name, fmt.Sprint("the hosts ", hosts), func(api.PairStatus) bool {
-			d := p.nodes[host].node.Driver(name)
+			d := p.nodes[host].node.roster.Driver(name)
 			return d != nil && slices.Equal(d.Config().Peers(""), hosts)
 		})
 	}
@@ -301,7 +301,7 @@ func TestAddedHostCarriesEveryVM(t *testing.T) {
 	must.OK(t, err)
 	p.start("a")
 	p.awaitHosts("h", "a", "b", "c")
-	must.Come(t, "the end of the deleted VM on a", func() bool { return p.nodes["a"].node.Driver("i") == nil })
+	must.Come(t, "the end of the deleted VM on a", func() bool { return p.nodes["a"].node.roster.Driver("i") == nil })
 	p.awaitServed("h", "a", "b", "c")
 	if site, err := p.nodes["c"].client.Site(t.Context()); err != nil || !slices.Equal(site.Pairs, []string{"h"}) {
 		t.Errorf("%+v, %v", site, err)
@@ -455,7 +455,7 @@ func TestHostsOfNewAuthorities(t *testing.T) {
 	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
 	must.OK(t, err)
 	p.checkIdle("a")
-	must.OK(t, p.nodes["b"].node.Registry().RegisterNode(t.Context(), registry.Node{Name: "of-another-group"}))
+	must.OK(t, p.nodes["b"].node.registry.RegisterNode(t.Context(), registry.Node{Name: "of-another-group"}))
 	must.Come(t, "the list of b and c", func() bool {
 		return strings.Join(p.nodes["b"].node.Cluster(t.Context()).SiteHosts, " ") == "b c"
 	})
@@ -495,7 +495,7 @@ func TestLostHostKeepsTheAuthorities(t *testing.T) {
 	a := p.nodes["a"]
 	p.switchOff("b")
 	for _, host := range []string{"b", "c", "c"} {
-		must.Come(t, "the end of the link", func() bool { return !a.node.IsCutOff(host) && host == "c" || !a.node.Connected(host) })
+		must.Come(t, "the end of the link", func() bool { return !a.node.peers.IsCutOff(host) && host == "c" || !a.node.peers.Connected(host) })
 		_, err := a.client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: host})
 		must.OK(t, err)
 	}
@@ -529,7 +529,7 @@ func (p *testPair) checkIdle(name string) {
 	n := p.nodes[name]
 	must.Come(p.T, "the end of all VMs and links of "+name, func() bool {
 		st, err := n.client.Status(p.T.Context())
-		return err == nil && len(st.Pairs)+len(n.node.peers()) == 0 && len(st.Warnings) == 1 && strings.Contains(st.Warnings[0].What, "was removed")
+		return err == nil && len(st.Pairs)+len(n.node.peers.Names()) == 0 && len(st.Warnings) == 1 && strings.Contains(st.Warnings[0].What, "was removed")
 	})
 }
 
@@ -595,7 +595,7 @@ func TestLostHostIsRemoved(t *testing.T) {
 		t.Errorf("an unknown host: %v", err)
 	}
 	p.switchOff("a")
-	must.Come(t, "the loss of a", func() bool { return !b.node.Connected("a") })
+	must.Come(t, "the loss of a", func() bool { return !b.node.peers.Connected("a") })
 	p.awaitPair("b", "g", "an attempt to protect it", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "host a does not answer") })
 	for range 2 {
 		answers, err := p.removeHost("b", "a", false)
@@ -666,7 +666,7 @@ func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	var reports sync.WaitGroup
 	reports.Go(func() {
 		for ; reporting.Err() == nil; time.Sleep(200 * time.Millisecond) {
-			_ = p.nodes["b"].node.Registry().RegisterNode(t.Context(), registry.Node{Name: "a", Address: p.Addr["a"]})
+			_ = p.nodes["b"].node.registry.RegisterNode(t.Context(), registry.Node{Name: "a", Address: p.Addr["a"]})
 		}
 	})
 	_, err = p.removeHost("b", "a", true)

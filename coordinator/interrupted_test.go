@@ -127,7 +127,7 @@ func TestFailedChoiceIsVoid(t *testing.T) {
 	}
 	r.release()
 	r.awaitState("a", "stopped", "none")
-	if record := r.nodes["a"].node.Driver("g").LastRecord(); !record.Ended || strings.Contains(record.Reason, restart.Choice) {
+	if record := r.nodes["a"].node.roster.Driver("g").LastRecord(); !record.Ended || strings.Contains(record.Reason, restart.Choice) {
 		t.Errorf("the record is %s: %s", record, record.Reason)
 	}
 }

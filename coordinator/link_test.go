@@ -13,6 +13,6 @@ func TestCopyRateReachesBothHosts(t *testing.T) {
 	p.awaitProtection("g", 0)
 	p.mustSet("b", "", "copy_rate", "50M")
 	for _, n := range nodes {
-		must.Come(t, "the limit on "+n.name, func() bool { return n.node.link.bulk.Limit() == 50<<20 })
+		must.Come(t, "the limit on "+n.name, func() bool { return n.node.peers.CopyRate() == 50<<20 })
 	}
 }

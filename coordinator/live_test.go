@@ -33,7 +33,7 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	before, primary, secondary := p.awaitProtection("g", 0), p.VM("a"), p.VM("b")
-	for key := range p.nodes["a"].node.Driver("g").Config().ListValues() {
+	for key := range p.nodes["a"].node.roster.Driver("g").Config().ListValues() {
 		when := policy.FindEffect(key).When
 		if isLive := (when == policy.AtOnce || when == policy.NextCopy) && policy.Allows(policy.Setting, key); isLive != (liveValues[key] != "") {
 			t.Errorf("%s has the class %s: correct liveValues", key, when)
@@ -121,7 +121,7 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 	p.protected("a", "b")
 	p.mustSet("a", "g", "mode", "epoch")
 	c := p.start("c").node
-	must.Come(t, "c is connected", func() bool { return c.Peer("a") != nil && c.Connected("b") })
+	must.Come(t, "c is connected", func() bool { return c.peers.Peer("a") != nil && c.peers.Connected("b") })
 	answer, err := p.set("c", "g", "encryption", "plain")
 	if must.OK(t, err); !strings.HasPrefix(answer.NewSecondary, "state.encryption has changed") {
 		t.Errorf("colod set: %+v", answer)

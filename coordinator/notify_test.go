@@ -182,7 +182,7 @@ func TestEachOutageIsReported(t *testing.T) {
 				t.Errorf("the reason lacks %q", c.reason)
 			}
 			if !c.isBannerBehind {
-				banner := p.nodes[got.Node].node.timeline.book.Select("", time.Time{}).LastOutage
+				banner := p.nodes[got.Node].node.timeline.Select("", time.Time{}).LastOutage
 				if len(banner) != 1 || !banner[0].IsBoot() || !strings.Contains(got.Reason, banner[0].What) {
 					t.Errorf("the banner has %+v", banner)
 				}
@@ -252,16 +252,17 @@ func TestTimeLost(t *testing.T) {
 	p.start("b")
 	p.protected("a", "b")
 	a, b := p.nodes["a"].node, p.nodes["b"].node
-	must.OK(t, a.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpPause}))
+	must.OK(t, a.roster.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpPause}))
 	time.Sleep(200 * time.Millisecond) // the pause that is measured
-	must.OK(t, a.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpCont}))
+	must.OK(t, a.roster.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpCont}))
 	lost := p.await("a", "the lost time", func(st api.PairStatus) bool { return st.TimeLostMS >= 200 }).TimeLostMS
 	p.await("a", "the checkpoint after the pause", func(st api.PairStatus) bool { return st.Checkpoints.Count > 0 && st.State == "protected" })
-	b.mu.Lock()
-	b.others["a"].entry = nil
-	b.mu.Unlock()
+	sent := time.Now()
 	a.sendFacts("b")
-	p.await("b", "the facts of a", func(st api.PairStatus) bool { return b.Peer("a") != nil && st.TimeLostMS == 0 })
+	p.await("b", "the facts of a", func(st api.PairStatus) bool {
+		e := b.peers.Peer("a")
+		return e != nil && e.Updated.After(sent) && st.TimeLostMS == 0
+	})
 	p.VM("a").Die("killed")
 	p.await("b", "the lost time after the takeover", func(st api.PairStatus) bool { return st.TimeLostMS >= lost })
 }

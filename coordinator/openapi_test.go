@@ -361,14 +361,14 @@ func TestOpenAPIPage(t *testing.T) {
 func TestOpenAPIRoutes(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	n, err := NewNode(Options{Config: p.Config("a"), Version: "test", Platform: platformtest.NewPlatform(p.Config("a"), p.Hosts)})
+	n, err := NewDaemon(Options{Config: p.Config("a"), Version: "test", Platform: platformtest.NewPlatform(p.Config("a"), p.Hosts)})
 	must.OK(t, err)
 	served := map[string]bool{}
 	// The session is served by the guards.
 	for _, m := range []string{"get", "post", "delete"} {
 		served[m+" /v1/session"] = true
 	}
-	for _, pattern := range server.New(server.Options{Node: n, Config: n.cfg}).Routes().Patterns {
+	for _, pattern := range server.New(server.Options{Config: n.cfg}).Routes().Patterns {
 		method, path, ok := strings.Cut(pattern, " ")
 		if !ok {
 			continue // what answers that there is no such route

@@ -33,7 +33,7 @@ func TestHostThatIsTooOld(t *testing.T) {
 					t.Errorf("host %s has lost the other host:\n%s", name, log)
 				}
 			}
-			if p.nodes["b"].node.Driver("g").VM() != nil {
+			if p.nodes["b"].node.roster.Driver("g").VM() != nil {
 				t.Error("host b has a QEMU")
 			}
 			other := map[string]string{"a": "b", "b": "a"}[old]

@@ -40,7 +40,7 @@ func TestRoutesWhilePairsComeAndGo(t *testing.T) {
 			t.Error(err)
 			break
 		}
-		a.node.roster.Retire(a.node.Driver("h"))
+		a.node.roster.Retire(a.node.roster.Driver("h"))
 	}
 	ended.Store(true)
 	wg.Wait()

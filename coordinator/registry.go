@@ -32,15 +32,9 @@ const registryAfterRefusal = time.Second
 // Several changes in a row then cause one write.
 const registrySoon = 300 * time.Millisecond
 
-// Registry returns the witness's registry, or nil if this kind of witness has none.
-func (n *Node) Registry() registry.Registry {
-	r, _ := n.arb.(registry.Registry)
-	return r
-}
-
 // views returns the state of each VM as this host sees it.
-func (n *Node) views() []registry.View {
-	return makeViews(collectStatuses(n.Drivers(), (*driver.Driver).Status))
+func (d *Daemon) views() []registry.View {
+	return makeViews(collectStatuses(d.roster.Drivers(), (*driver.Driver).Status))
 }
 
 func makeViews(pairs []api.PairStatus) []registry.View {
@@ -61,8 +55,8 @@ func makeViews(pairs []api.PairStatus) []registry.View {
 // keepRegistry writes to the registry and learns of other hosts from it, until the daemon ends. No
 // host's right to be the primary depends on the registry, so a failure is only logged once, and
 // retried.
-func (n *Node) keepRegistry() {
-	r := n.Registry()
+func (d *Daemon) keepRegistry() {
+	r := d.registry
 	if r == nil {
 		return
 	}
@@ -70,34 +64,34 @@ func (n *Node) keepRegistry() {
 	defer t.Stop()
 	failed := false
 	for {
-		err := n.writeRegistry(r)
+		err := d.writeRegistry(r)
 		if err == nil {
-			err = n.learnNodes(r)
+			err = d.learnNodes(r)
 		}
 		switch {
-		case n.ctx.Err() != nil:
+		case d.ctx.Err() != nil:
 			return
 		case err != nil && !failed:
-			n.log.Warn().Err(err).Msg("the registry cannot be reached; colod status --all is out of date until it can")
+			d.log.Warn().Err(err).Msg("the registry cannot be reached; colod status --all is out of date until it can")
 		case err == nil && failed:
-			n.log.Info().Msg("the registry is up to date again")
+			d.log.Info().Msg("the registry is up to date again")
 		}
 		failed = err != nil
 		select {
-		case <-n.ctx.Done():
+		case <-d.ctx.Done():
 			return
 		case <-t.C:
-		case <-n.changed:
-			if !n.pause(registrySoon) {
+		case <-d.changed:
+			if !d.pause(registrySoon) {
 				return
 			}
-		case <-n.unknownHost:
-			if !n.pause(registryAfterRefusal) {
+		case <-d.unknownHost:
+			if !d.pause(registryAfterRefusal) {
 				return
 			}
 		}
 		// The next round also covers the wake-ups that have arrived meanwhile.
-		for _, ch := range []chan struct{}{n.changed, n.unknownHost} {
+		for _, ch := range []chan struct{}{d.changed, d.unknownHost} {
 			select {
 			case <-ch:
 			default:
@@ -106,40 +100,40 @@ func (n *Node) keepRegistry() {
 	}
 }
 
-// pause waits for d. It returns false if the daemon ends meanwhile.
-func (n *Node) pause(d time.Duration) bool {
+// pause waits for the given time. It returns false if the daemon ends meanwhile.
+func (d *Daemon) pause(wait time.Duration) bool {
 	select {
-	case <-n.ctx.Done():
+	case <-d.ctx.Done():
 		return false
-	case <-time.After(d):
+	case <-time.After(wait):
 		return true
 	}
 }
 
-func (n *Node) writeRegistry(r registry.Registry) error {
-	if err := statedir.OpenInstallation(n.cfg.StateDir, n.cfg.Node).CheckReplaced(); err != nil {
+func (d *Daemon) writeRegistry(r registry.Registry) error {
+	if err := statedir.OpenInstallation(d.cfg.StateDir, d.cfg.Node).CheckReplaced(); err != nil {
 		return err // the entries under this name belong to the machine that replaced this one
 	}
-	if n.roster.IsRemoved(n.cfg.Node) {
+	if d.roster.IsRemoved(d.cfg.Node) {
 		return nil
 	}
-	if err := r.RegisterNode(n.ctx, n.entry()); err != nil {
+	if err := r.RegisterNode(d.ctx, d.entry()); err != nil {
 		return err
 	}
-	return r.Publish(n.ctx, n.views()...)
+	return r.Publish(d.ctx, d.views()...)
 }
 
 // learnNodes makes links to hosts that the configuration does not name. A spare has links to all
 // other hosts, and every host has links to all spares.
-func (n *Node) learnNodes(r registry.Registry) error {
-	nodes, err := r.Nodes(n.ctx)
+func (d *Daemon) learnNodes(r registry.Registry) error {
+	nodes, err := r.Nodes(d.ctx)
 	if err != nil {
 		return err
 	}
 	for _, e := range nodes {
-		if e.Spare || n.cfg.Spare.Bridge != "" {
-			if n.addHost(config.PairNode{Name: e.Name, Address: e.Address, Paths: e.Paths}) {
-				n.log.Info().Str("peer", e.Name).Str("address", e.Address).Bool("spare", e.Spare).Msg("host learned from the registry")
+		if e.Spare || d.cfg.Spare.Bridge != "" {
+			if d.peers.Add(config.PairNode{Name: e.Name, Address: e.Address, Paths: e.Paths}) {
+				d.log.Info().Str("peer", e.Name).Str("address", e.Address).Bool("spare", e.Spare).Msg("host learned from the registry")
 			}
 		}
 	}
@@ -147,22 +141,22 @@ func (n *Node) learnNodes(r registry.Registry) error {
 }
 
 // ForgetPair removes a deleted VM from the registry.
-func (n *Node) ForgetPair(name string) {
-	if r := n.Registry(); r != nil {
-		ctx, cancel := context.WithTimeout(n.ctx, n.cfg.Arbiter.Limit())
+func (d *Daemon) ForgetPair(name string) {
+	if r := d.registry; r != nil {
+		ctx, cancel := context.WithTimeout(d.ctx, d.cfg.Arbiter.Limit())
 		defer cancel()
 		if err := r.ForgetPair(ctx, name); err != nil {
-			n.log.Warn().Err(err).Str("pair", name).Msg("the registry still has the deleted VM")
+			d.log.Warn().Err(err).Str("pair", name).Msg("the registry still has the deleted VM")
 		}
 	}
 }
 
 // Cluster returns all hosts and VMs of the site. It reads them from the registry. Without a
 // registry that answers, it uses what this host knows from its links.
-func (n *Node) Cluster(ctx context.Context) api.Cluster {
-	c := api.Cluster{Node: n.cfg.Node, Source: "links"}
-	if r := n.Registry(); r != nil {
-		ctx, cancel := context.WithTimeout(ctx, n.cfg.Arbiter.Limit())
+func (d *Daemon) Cluster(ctx context.Context) api.Cluster {
+	c := api.Cluster{Node: d.cfg.Node, Source: "links"}
+	if r := d.registry; r != nil {
+		ctx, cancel := context.WithTimeout(ctx, d.cfg.Arbiter.Limit())
 		defer cancel()
 		nodes, err := r.Nodes(ctx)
 		if err == nil {
@@ -171,27 +165,28 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 		if err == nil {
 			c.Source = "registry"
 			for _, e := range nodes {
-				c.Nodes = append(c.Nodes, api.ClusterNode{Node: n.findNewestEntry(e)})
+				c.Nodes = append(c.Nodes, api.ClusterNode{Node: d.findNewestEntry(e)})
 			}
 		} else {
 			c.Problem = err.Error()
 		}
 	}
 	if c.Source == "links" {
-		c.Nodes, c.Pairs = n.collectFromLinks()
+		c.Nodes, c.Pairs = d.collectFromLinks()
 	}
 	// A removed host may have registered again before it learned of its removal.
-	isGone := func(name string) bool { return name != n.cfg.Node && n.IsCutOff(name) }
+	isGone := func(name string) bool { return name != d.cfg.Node && d.peers.IsCutOff(name) }
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(e api.ClusterNode) bool { return isGone(e.Name) })
-	c.SiteHosts = n.listSiteHosts(c.Nodes)
+	c.SiteHosts = d.listSiteHosts(c.Nodes)
 	for i := range c.Pairs {
 		c.Pairs[i].Views = slices.DeleteFunc(c.Pairs[i].Views, func(v registry.View) bool { return isGone(v.Node) })
 	}
 	for i := range c.Nodes {
 		e := &c.Nodes[i]
-		e.Up = e.Name == n.cfg.Node || n.Connected(e.Name)
-		e.Linked = e.Name == n.cfg.Node || n.otherNode(e.Name) != nil
-		e.Paths = n.paths(e.Name)
+		e.Up = e.Name == d.cfg.Node || d.peers.Connected(e.Name)
+		_, hasLink := d.peers.Lookup(e.Name)
+		e.Linked = e.Name == d.cfg.Node || hasLink
+		e.Paths = d.describePaths(e.Name)
 	}
 	for i := range c.Pairs {
 		c.Pairs[i].Record.Reason = identity.StripMark(c.Pairs[i].Record.Reason)
@@ -208,48 +203,38 @@ func (n *Node) Cluster(ctx context.Context) api.Cluster {
 // listSiteHosts returns api.Cluster.SiteHosts. A removed host counts while it is connected, because
 // a VM then still uses it. The registry may also list the hosts of another group, which shares the
 // prefix. Those have never connected, and the site's description does not name them.
-func (n *Node) listSiteHosts(registered []api.ClusterNode) []string {
-	if n.roster.IsRemoved(n.cfg.Node) {
+func (d *Daemon) listSiteHosts(registered []api.ClusterNode) []string {
+	if d.roster.IsRemoved(d.cfg.Node) {
 		return nil
 	}
-	hosts := append(n.peers(), n.cfg.Node)
+	hosts := append(d.peers.Names(), d.cfg.Node)
 	for _, e := range registered {
-		if e.Name == n.cfg.Node || n.roster.Knows(e.Name) || n.hasDescribedItself(e.Name) {
+		if e.Name == d.cfg.Node || d.roster.Knows(e.Name) || d.peers.LastEntry(e.Name) != nil {
 			hosts = append(hosts, e.Name)
 		} else {
 			hosts = slices.DeleteFunc(hosts, func(name string) bool { return name == e.Name })
 		}
 	}
 	slices.Sort(hosts)
-	return slices.DeleteFunc(slices.Compact(hosts), func(name string) bool { return n.IsCutOff(name) && !n.Connected(name) })
-}
-
-// hasDescribedItself reports whether a host has sent its entry over a link since the daemon's start.
-func (n *Node) hasDescribedItself(name string) bool {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	o := n.others[name]
-	return o != nil && o.entry != nil
+	return slices.DeleteFunc(slices.Compact(hosts), func(name string) bool { return d.peers.IsCutOff(name) && !d.peers.Connected(name) })
 }
 
 // findNewestEntry returns a host's current description of itself, if it is this host or connected.
 // Otherwise it returns e, the host's entry in the registry, whose fast-changing numbers are older.
-func (n *Node) findNewestEntry(e registry.Node) registry.Node {
-	if e.Name == n.cfg.Node {
-		return n.entry()
+func (d *Daemon) findNewestEntry(e registry.Node) registry.Node {
+	if e.Name == d.cfg.Node {
+		return d.entry()
 	}
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	if o := n.others[e.Name]; o != nil && o.up && o.entry != nil {
-		return *o.entry
+	if newest := d.peers.Peer(e.Name); newest != nil {
+		return *newest
 	}
 	return e
 }
 
 // collectFromLinks returns the hosts and VMs that this host knows of without the registry: its own,
 // and those that other hosts have reported over their links.
-func (n *Node) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
-	nodes := []api.ClusterNode{{Node: n.entry()}}
+func (d *Daemon) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
+	nodes := []api.ClusterNode{{Node: d.entry()}}
 	pairs := map[string]*registry.Pair{}
 	add := func(views []registry.View) {
 		for _, v := range views {
@@ -259,21 +244,15 @@ func (n *Node) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
 			pairs[v.Pair].Views = append(pairs[v.Pair].Views, v)
 		}
 	}
-	add(n.views())
-	n.mu.RLock()
-	for _, name := range slices.Sorted(maps.Keys(n.others)) {
-		o := n.others[name]
-		e := registry.Node{Name: name, Address: o.node.Address, Paths: o.node.Paths}
-		if o.entry != nil {
-			e = *o.entry
-		}
+	add(d.views())
+	entries, views := d.peers.ListLastReports()
+	for _, e := range entries {
 		nodes = append(nodes, api.ClusterNode{Node: e})
-		add(o.views)
 	}
-	n.mu.RUnlock()
-	for _, d := range n.Drivers() {
-		if p := pairs[d.Name()]; p != nil {
-			p.Record = d.LastRecord()
+	add(views)
+	for _, drv := range d.roster.Drivers() {
+		if p := pairs[drv.Name()]; p != nil {
+			p.Record = drv.LastRecord()
 		}
 	}
 	slices.SortFunc(nodes, func(a, b api.ClusterNode) int { return strings.Compare(a.Name, b.Name) })

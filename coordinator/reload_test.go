@@ -97,7 +97,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 			p.expectReload(order[0], h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
 			generation := st.Generation
 			st = p.awaitProtection("h", 0)
-			if changes := p.reload(order[1], h); len(changes) > 0 || p.nodes[order[1]].node.Driver("h").Config().Mode != "epoch" {
+			if changes := p.reload(order[1], h); len(changes) > 0 || p.nodes[order[1]].node.roster.Driver("h").Config().Mode != "epoch" {
 				t.Errorf("the same edit on the other node: %+v", changes)
 			}
 			if st.Mode != "epoch" || st.Speaker != "a" || st.Generation != generation {
@@ -201,7 +201,7 @@ func TestReloadGoesBack(t *testing.T) {
 	p.NetworkYAML = `network: {bridge: br1, tap: vm0, mac: "52:54:00:12:34:56"}`
 	change := api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"network"}, Reason: syscall.ENODEV.Error()}
 	p.expectReload("a", "", change)
-	if got := a.node.Driver("g").Config().Network.Bridge; got != "br0" {
+	if got := a.node.roster.Driver("g").Config().Network.Bridge; got != "br0" {
 		t.Errorf("the bridge is %s", got)
 	}
 	a.plat.FailPaths("br1", nil)
@@ -255,7 +255,7 @@ func TestReloadOnASpare(t *testing.T) {
 		t.Fatalf("%+v", changes)
 	}
 	p.await("a", "protection by the new entry", func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > before.Generation })
-	if tap := p.nodes["c"].node.Driver("g").Config().Network.Tap; tap != "vm0" || p.VM("a") != guest {
+	if tap := p.nodes["c"].node.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.VM("a") != guest {
 		t.Errorf("the tap is %s, or the guest was started anew", tap)
 	}
 	if _, err := os.Stat(filepath.Join(p.nodes["c"].cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {

@@ -32,12 +32,12 @@ import (
 func TestEachRouteHasARight(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	n, err := NewNode(Options{Config: p.Config("a"), Version: "test", Platform: platformtest.NewPlatform(p.Config("a"), p.Hosts)})
+	n, err := NewDaemon(Options{Config: p.Config("a"), Version: "test", Platform: platformtest.NewPlatform(p.Config("a"), p.Hosts)})
 	must.OK(t, err)
 	rights := web.ListRights()
 	open := []string{"/"} // answers that there is no such route
 	web.Routes(func(pattern string, _ func(http.ResponseWriter, *http.Request)) { open = append(open, pattern) })
-	served := server.New(server.Options{Node: n, Config: n.cfg}).Routes().Patterns
+	served := server.New(server.Options{Config: n.cfg}).Routes().Patterns
 	for _, pattern := range served {
 		if _, has := rights[pattern]; !has && !slices.Contains(open, pattern) {
 			t.Errorf("%s has no row in web/rights.go", pattern)
@@ -148,7 +148,7 @@ func TestReaderFindsNoSecret(t *testing.T) {
 		"b": {"GET /v1/pairs/{name}/reports/primary", "GET /v1/hosts/{host}/pairs/{name}/reports", "GET /v1/overview/{name}/details", "GET /v1/pairs/{name}/console"},
 	}
 	a, rights := s.nodes["a"], web.ListRights()
-	for _, pattern := range server.New(server.Options{Node: a.node, Config: a.cfg}).Routes().Patterns {
+	for _, pattern := range server.New(server.Options{Config: a.cfg}).Routes().Patterns {
 		method, path, hasMethod := strings.Cut(fill.Replace(pattern), " ")
 		if !hasMethod {
 			continue

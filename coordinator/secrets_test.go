@@ -56,7 +56,7 @@ func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 		return d.DialContext(ctx, "unix", n.cfg.API.Socket)
 	}}}
 	asked := 0
-	for _, pattern := range server.New(server.Options{Node: n.node, Config: n.cfg}).Routes().Patterns {
+	for _, pattern := range server.New(server.Options{Config: n.cfg}).Routes().Patterns {
 		path, ok := strings.CutPrefix(pattern, "GET ")
 		if !ok {
 			continue

@@ -42,7 +42,7 @@ func (p *testPair) mustSet(node, name string, words ...string) {
 func (p *testPair) awaitValue(node, name, key, want string) {
 	p.T.Helper()
 	p.awaitPair(node, name, key+"="+want, func(api.PairStatus) bool {
-		d := p.nodes[node].node.Driver(name)
+		d := p.nodes[node].node.roster.Driver(name)
 		return d != nil && d.Config().ListValues()[key] == want
 	})
 }
@@ -110,7 +110,7 @@ func TestChangesAtOnce(t *testing.T) {
 	wg.Wait()
 	for name, n := range p.nodes {
 		p.awaitPair(name, "g", "both tolerances", func(api.PairStatus) bool {
-			d := n.node.Driver("g")
+			d := n.node.roster.Driver("g")
 			return d != nil && len(d.Config().Tolerances) == 2
 		})
 	}
@@ -168,7 +168,7 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 			t.Errorf("%v: %v, want %q", words, err, want)
 		}
 	}
-	if s := p.nodes["b"].node.Site(t.Context()); len(s.Settings) > 0 {
+	if s := p.nodes["b"].node.roster.Site(t.Context()); len(s.Settings) > 0 {
 		t.Errorf("settings: %+v", s.Settings)
 	}
 }
@@ -182,7 +182,7 @@ func TestConflictIsNamed(t *testing.T) {
 	p.mustSet("b", "g", key, "30")
 	p.expectReload("a", "    checkpoint: {max_slowdown_percent: 20}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{key}, Reason: "set it to 30 on host b"})
 	a := p.nodes["a"]
-	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.Driver("g").Config().ListValues()[key] != "30" {
+	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.roster.Driver("g").Config().ListValues()[key] != "30" {
 		t.Errorf("with the conflict: %+v", st)
 	}
 	if _, saved, err := settings.FormatFile(a.cfg.File); err == nil || len(saved) > 0 {
@@ -214,7 +214,7 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 			t.Errorf("reload on %s: %+v, %v\n%s", name, answer, err, text)
 		}
 	}
-	if s := p.nodes["a"].node.Site(t.Context()); len(s.Settings)+len(s.Differences) > 0 || p.awaitProtection("g", 0).Generation != st.Generation {
+	if s := p.nodes["a"].node.roster.Site(t.Context()); len(s.Settings)+len(s.Differences) > 0 || p.awaitProtection("g", 0).Generation != st.Generation {
 		t.Errorf("afterwards: %+v", s)
 	}
 	for name, n := range p.nodes {
@@ -300,7 +300,7 @@ func TestImagesGoWithTheGuest(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if left := slices.Concat(a.node.PairNames(), b.node.PairNames()); len(left) > 0 {
+	if left := slices.Concat(a.node.roster.PairNames(), b.node.roster.PairNames()); len(left) > 0 {
 		t.Errorf("pairs: %v", left)
 	}
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Keep: true})

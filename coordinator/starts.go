@@ -55,18 +55,18 @@ func (s *starts) delay() time.Duration {
 func (s *starts) succeeded() { _ = os.Remove(s.file) }
 
 // awaitStart waits if many starts have failed. It reports false if colod is stopped meanwhile.
-func (n *Node) awaitStart(ctx context.Context, s *starts) bool {
-	d := s.delay()
-	if d == 0 {
+func (d *Daemon) awaitStart(ctx context.Context, s *starts) bool {
+	wait := s.delay()
+	if wait == 0 {
 		return true
 	}
-	why := fmt.Sprintf("the last %d starts have failed: the next attempt is in %s", s.failed, d)
-	n.log.Warn().Msg(why + "; the messages before this one have the cause")
-	n.opt.Notify("STATUS=" + why)
+	why := fmt.Sprintf("the last %d starts have failed: the next attempt is in %s", s.failed, wait)
+	d.log.Warn().Msg(why + "; the messages before this one have the cause")
+	d.opt.Notify("STATUS=" + why)
 	select {
 	case <-ctx.Done():
-	case <-n.quit:
-	case <-time.After(d):
+	case <-d.quit:
+	case <-time.After(wait):
 		return true
 	}
 	s.succeeded()

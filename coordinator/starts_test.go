@@ -50,7 +50,7 @@ func TestStoppedWhileItWaits(t *testing.T) {
 		beginStart(cfg.RunDir)
 	}
 	log := &platformtest.Log{}
-	n, err := NewNode(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.New(log)})
+	n, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.New(log)})
 	must.OK(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)

@@ -16,8 +16,8 @@ import (
 
 // checkStateDir returns an error if state_dir cannot be written. The VMs keep running without it,
 // so nobody would otherwise notice the fault before the directory is needed.
-func (n *Node) checkStateDir(context.Context) error {
-	return checkWritable(n.cfg.StateDir, "save events, maintenance and the state of disks")
+func (d *Daemon) checkStateDir(context.Context) error {
+	return checkWritable(d.cfg.StateDir, "save events, maintenance and the state of disks")
 }
 
 // checkWritable returns an error if dir cannot be written. loss names what colod cannot do then.
@@ -49,12 +49,12 @@ func tryWriting(path string) error {
 
 // checkStorage warns before the file systems of the images are full. Both hosts have the same
 // images, so they tend to fill up at the same moment, and a takeover does not help then.
-func (n *Node) checkStorage(context.Context) error {
+func (d *Daemon) checkStorage(context.Context) error {
 	var pairs []*config.Pair
-	for _, d := range n.Drivers() {
-		pairs = append(pairs, d.Config())
+	for _, drv := range d.roster.Drivers() {
+		pairs = append(pairs, drv.Config())
 	}
-	if err := diskspace.Check(n.cfg.StateDir, config.ListOwnImages(pairs)); err != nil {
+	if err := diskspace.Check(d.cfg.StateDir, config.ListOwnImages(pairs)); err != nil {
 		return supervise.Certain(err)
 	}
 	return nil

@@ -23,7 +23,7 @@ func TestCheckStateDir(t *testing.T) {
 		t.Fatalf("mount a small file system (needs root): %v", err)
 	}
 	defer unix.Unmount(dir, unix.MNT_DETACH)
-	n := &Node{cfg: &config.Config{StateDir: dir}}
+	n := &Daemon{cfg: &config.Config{StateDir: dir}}
 	is := func(want string) {
 		t.Helper()
 		if err := n.checkStateDir(t.Context()); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -173,7 +173,7 @@ func TestRunningVMIsAdoptedWithItsSettings(t *testing.T) {
 	must.OK(t, os.WriteFile(p.statePath("a", "site"), nil, 0o600))
 	a = p.start("a")
 	p.awaitState("a", "solo", "speaker")
-	if got := a.node.Driver("g").Config().VM.Memory.String(); got != "128M" || p.VM("a") != vm || strings.Contains(a.log.String(), "the configuration has changed") {
+	if got := a.node.roster.Driver("g").Config().VM.Memory.String(); got != "128M" || p.VM("a") != vm || strings.Contains(a.log.String(), "the configuration has changed") {
 		t.Errorf("the VM was adopted with %s, or by a second driver:\n%s", got, a.log)
 	}
 }

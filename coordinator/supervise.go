@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"colod/coordinator/driver/supervise"
+	"colod/coordinator/host/systemd"
 	"colod/coordinator/peer/heartbeat"
 	"colod/internal/util/coarse"
 )
@@ -22,35 +23,42 @@ import (
 // lookEvery is the interval of the checks whose result seldom changes. Tests shorten it.
 var lookEvery = 10 * time.Second
 
-// superviseNode starts the checks of what all VMs of this host share.
-func (n *Node) superviseNode() {
-	if n.hb != nil {
-		n.sup.Check("heartbeats", time.Second, 5*time.Second, 3, func(context.Context) error { return n.hb.Check(4 * time.Second) })
-	}
-	if n.hb == nil {
-		n.sup.Check("heartbeats", time.Second, 5*time.Second, 3, func(context.Context) error {
+// superviseHost starts the checks of what all VMs of this host share.
+func (d *Daemon) superviseHost() {
+	if d.peers.HasHeartbeats() {
+		d.sup.Check("heartbeats", time.Second, 5*time.Second, 3, func(context.Context) error { return d.peers.CheckHeartbeats(4 * time.Second) })
+	} else {
+		d.sup.Check("heartbeats", time.Second, 5*time.Second, 3, func(context.Context) error {
 			return supervise.Certain(errors.New("there are none over UDP, so the loss of a host is noticed later: see the log for the cause, then restart colod"))
 		})
 	}
-	n.superviseArbiter()
-	n.sup.Check(supervise.PartListen, lookEvery, 5*time.Second, 2, n.checkListen)
-	n.sup.Check(supervise.PartStateDir, lookEvery, 5*time.Second, 2, n.checkStateDir)
-	n.sup.Check("run_dir", lookEvery, 5*time.Second, 2, func(context.Context) error { return checkWritable(n.cfg.RunDir, "start a VM or a secondary") })
-	n.sup.Check(supervise.PartStorage, lookEvery, 5*time.Second, 0, n.checkStorage)
-	n.sup.Check(supervise.PartCertificate, time.Second, 5*time.Second, 2, n.checkCertificate)
-	n.work.Go(n.superviseNodes)
+	d.superviseArbiter()
+	d.sup.Check(supervise.PartListen, lookEvery, 5*time.Second, 2, d.checkListen)
+	d.sup.Check(supervise.PartStateDir, lookEvery, 5*time.Second, 2, d.checkStateDir)
+	d.sup.Check("run_dir", lookEvery, 5*time.Second, 2, func(context.Context) error { return checkWritable(d.cfg.RunDir, "start a VM or a secondary") })
+	d.sup.Check(supervise.PartStorage, lookEvery, 5*time.Second, 0, d.checkStorage)
+	d.sup.Check(supervise.PartCertificate, time.Second, 5*time.Second, 2, d.checkCertificate)
+	d.work.Go(d.supervisePeers)
 }
 
-// superviseNodes keeps one check for each other host and for each path to it, while hosts are added
+// checkListen returns an error if other hosts cannot connect to this host.
+func (d *Daemon) checkListen(context.Context) error {
+	if err := d.peers.CheckListen(); err != nil {
+		return supervise.Certain(err)
+	}
+	return nil
+}
+
+// supervisePeers keeps one check for each other host and for each path to it, while hosts are added
 // and removed.
-func (n *Node) superviseNodes() {
+func (d *Daemon) supervisePeers() {
 	type watched struct {
 		paths int
 		ends  []func()
 	}
 	all := map[string]*watched{}
 	for {
-		names := n.peers()
+		names := d.peers.Names()
 		for name, w := range all {
 			if !slices.Contains(names, name) {
 				for _, end := range w.ends {
@@ -63,33 +71,30 @@ func (n *Node) superviseNodes() {
 			w := all[name]
 			if w == nil {
 				w = &watched{}
-				w.ends = append(w.ends, n.sup.Check("node/"+name, time.Second, 5*time.Second, 3, func(context.Context) error {
-					if n.Connected(name) {
+				w.ends = append(w.ends, d.sup.Check("node/"+name, time.Second, 5*time.Second, 3, func(context.Context) error {
+					if d.peers.Connected(name) {
 						return nil
 					}
-					if o := n.otherNode(name); o != nil && o.link.Trouble() != "" {
-						return errors.New("it does not answer: " + o.link.Trouble())
+					if link, _ := d.peers.DescribeLink(name); link.Trouble != "" {
+						return errors.New("it does not answer: " + link.Trouble)
 					}
 					return errors.New("it does not answer")
 				}))
 				all[name] = w
 			}
-			if n.hb == nil {
-				continue
-			}
 			// A host's paths are known only after keys have been exchanged with it.
-			for paths := len(n.hb.Paths(name)); w.paths < paths; w.paths++ {
+			for paths := len(d.peers.Paths(name)); w.paths < paths; w.paths++ {
 				path := w.paths
-				w.ends = append(w.ends, n.sup.Check(fmt.Sprintf("node/%s/path/%d", name, path), time.Second, 5*time.Second, 3, func(context.Context) error {
-					return pathTrouble(n.hb.Paths(name), path)
+				w.ends = append(w.ends, d.sup.Check(fmt.Sprintf("node/%s/path/%d", name, path), time.Second, 5*time.Second, 3, func(context.Context) error {
+					return pathTrouble(d.peers.Paths(name), path)
 				}))
 			}
 		}
 		select {
-		case <-n.ctx.Done():
+		case <-d.ctx.Done():
 			return
 		case <-coarse.After(time.Second):
-		case <-n.forgot:
+		case <-d.forgot:
 		}
 	}
 }
@@ -111,8 +116,8 @@ func pathTrouble(paths []heartbeat.PathStatus, path int) error {
 
 // feedSystemd feeds systemd's watchdog as long as every VM's driver loop and data path answer. The
 // returned function stops the feeding.
-func (n *Node) feedSystemd() func() {
-	every := watchdogInterval()
+func (d *Daemon) feedSystemd() func() {
+	every := systemd.WatchdogInterval()
 	if every == 0 {
 		return func() {}
 	}
@@ -127,11 +132,11 @@ func (n *Node) feedSystemd() func() {
 				return
 			case <-t.C:
 			}
-			if dead := n.sup.Vital(every); len(dead) > 0 {
-				n.log.Error().Strs("parts", dead).Msg("systemd's watchdog is not fed: parts of colod do not answer")
+			if dead := d.sup.Vital(every); len(dead) > 0 {
+				d.log.Error().Strs("parts", dead).Msg("systemd's watchdog is not fed: parts of colod do not answer")
 				continue
 			}
-			n.opt.Notify("WATCHDOG=1")
+			d.opt.Notify("WATCHDOG=1")
 		}
 	}()
 	return func() { close(done); <-ended }

@@ -37,7 +37,7 @@ func TestSupervision(t *testing.T) {
 	}
 	loop := supervise.PairPart("g", supervise.PartLoop)
 	names := []string{"arbiter", "node/b", loop, supervise.PairPart("g", supervise.PartProxy), supervise.PairPart("g", "output")}
-	if a.hb != nil { // the UDP ports of the test were free
+	if a.peers.HasHeartbeats() { // the UDP ports of the test were free
 		names = append(names, "heartbeats", "node/b/path/0")
 	}
 	for _, name := range names {

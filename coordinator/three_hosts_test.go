@@ -1,13 +1,11 @@
 package coordinator
 
 import (
-	"bufio"
 	"context"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
+	"colod/coordinator/peer"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/registry"
 	"colod/internal/sys/procstat"
@@ -161,16 +160,12 @@ func TestNoPart(t *testing.T) {
 	p.start("b")
 	p.protected("a", "b")
 	p.start("c")
-	must.Come(t, "a connection with the spare node", func() bool { return a.node.Connected("c") })
+	must.Come(t, "a connection with the spare node", func() bool { return a.node.peers.Connected("c") })
 	ask := func(from, path string) int {
 		t.Helper()
-		conn, err := p.nodes[from].node.DialAPI(t.Context(), "a")
-		must.OK(t, err)
-		defer conn.Close()
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://colod"+path, strings.NewReader("{}"))
 		must.OK(t, err)
-		must.OK(t, r.Write(conn))
-		resp, err := http.ReadResponse(bufio.NewReader(conn), r)
+		resp, err := p.nodes[from].node.peers.API("a").RoundTrip(r)
 		must.OK(t, err)
 		resp.Body.Close()
 		return resp.StatusCode
@@ -413,24 +408,9 @@ func TestFacts(t *testing.T) {
 	if total, free, err := procstat.HostMemory(); err != nil || total == 0 || free == 0 || free > total {
 		t.Error(total, free, err)
 	}
-	f := factsOf(&registry.Node{Name: "n", CPUs: 3, Models: []string{"m"}, Running: 2, Spare: true})
+	f := peer.FactsOf(&registry.Node{Name: "n", CPUs: 3, Models: []string{"m"}, Running: 2, Spare: true})
 	if f.Name != "n" || f.CPUs != 3 || f.Models[0] != "m" || f.Running != 2 || !f.Spare {
 		t.Errorf("%+v", f)
-	}
-}
-
-// TestOtherHostShortOfMemory: pages are remembered on both hosts, so it counts when either is short
-// of memory.
-func TestOtherHostShortOfMemory(t *testing.T) {
-	t.Parallel()
-	n := &Node{others: map[string]*otherHost{
-		"short": {up: true, entry: &registry.Node{MemShort: true}}, "enough": {up: true, entry: &registry.Node{}}, "new": {up: true},
-		"lost": {entry: &registry.Node{MemShort: true}},
-	}}
-	for node, want := range map[string]bool{"short": true, "enough": false, "new": false, "lost": false, "unknown": false} {
-		if got := n.MemoryIsShort(node); got != want {
-			t.Errorf("%s: %v", node, got)
-		}
 	}
 }
 
@@ -444,7 +424,7 @@ func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	p.VM("b").Die("signal: killed")
 	<-stuck
 	told := make(chan struct{})
-	go func() { p.nodes["a"].node.peerUp("b"); close(told) }()
+	go func() { p.nodes["a"].node.HandleUp("b"); close(told) }()
 	select {
 	case <-told:
 	case <-time.After(patience):
@@ -452,32 +432,4 @@ func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	}
 	goOn()
 	<-told
-}
-
-// TestLostWhileLearned: until a pair that learns of a node was told that it is up, nobody can note
-// that it is lost: the word of that comes later.
-func TestLostWhileLearned(t *testing.T) {
-	t.Parallel()
-	n := &Node{others: map[string]*otherHost{"b": {up: true}}}
-	telling, end := make(chan struct{}), make(chan struct{})
-	told := 0
-	var work sync.WaitGroup
-	work.Go(func() { n.IfUp("b", func() { close(telling); <-end; told++ }) })
-	<-telling // it takes its time
-	for kept, start := 0, time.Now(); kept < 100; kept++ {
-		if n.mu.TryLock() {
-			n.mu.Unlock()
-			kept = 0
-		}
-		if time.Since(start) > patience {
-			t.Error("it can be noted as lost before")
-			break
-		}
-		time.Sleep(100 * time.Microsecond)
-	}
-	close(end)
-	work.Wait()
-	if told != 1 {
-		t.Errorf("it was told %d times", told)
-	}
 }

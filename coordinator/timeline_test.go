@@ -63,7 +63,7 @@ func (s *story) awaitHeartbeat(host, from string) {
 	began := time.Now()
 	must.Come(s.T, "a heartbeat of "+from, func() bool {
 		waited := time.Since(began)
-		heard := s.nodes[host].node.hb.Paths(from)[0].LastHeard
+		heard := s.nodes[host].node.peers.Paths(from)[0].LastHeard
 		return heard >= 0 && heard < waited
 	})
 }

@@ -47,7 +47,7 @@ func (p *testPair) trialIs(node, state, role string) {
 func (p *testPair) noTrial() {
 	p.T.Helper()
 	for name, n := range p.nodes {
-		if got := n.node.PairNames(); !slices.Equal(got, []string{"g"}) {
+		if got := n.node.roster.PairNames(); !slices.Equal(got, []string{"g"}) {
 			p.T.Errorf("node %s has the pairs %q", name, got)
 		}
 		_ = filepath.WalkDir(filepath.Join(p.Dir, name), func(path string, _ fs.DirEntry, err error) error {
@@ -135,11 +135,11 @@ func TestTrialIsLeft(t *testing.T) {
 	p.start("a")
 	p.trialIs("a", "protected", "speaker")
 	for _, n := range p.nodes {
-		must.OK(t, n.node.Trial().Expire(time.Now()))
+		must.OK(t, n.node.trial.Expire(time.Now()))
 	}
 	p.trialIs("a", "protected", "speaker") // its lease has not ended
 	for _, n := range p.nodes {
-		must.OK(t, n.node.Trial().Expire(time.Now().Add(time.Hour)))
+		must.OK(t, n.node.trial.Expire(time.Now().Add(time.Hour)))
 	}
 	p.noTrial()
 }
@@ -165,7 +165,7 @@ func TestTrialRefused(t *testing.T) {
 	if _, err := a.client.BeginTrial(ctx, req, strings.NewReader("kernel"), strings.NewReader("initrd")); err == nil || !strings.Contains(err.Error(), "6 of 60 bytes") {
 		t.Errorf("a file that is cut short: %v", err)
 	}
-	if d := a.node.Driver("g"); d.Role() != pair.Speaker {
+	if d := a.node.roster.Driver("g"); d.Role() != pair.Speaker {
 		t.Error("the guest has moved")
 	}
 	if err := a.client.KillTrial(ctx); err == nil || errors.Is(err, api.ErrUnreachable) {

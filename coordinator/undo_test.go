@@ -56,7 +56,7 @@ func TestTypoKeepsTheVM(t *testing.T) {
 	if _, err := p.set("a", "", "backup.to", filepath.Join(p.Dir, "typo")); err == nil || !strings.Contains(err.Error(), "there is no directory") {
 		t.Errorf("backup.to: %v", err)
 	}
-	if s := p.nodes["b"].node.Site(t.Context()); len(s.Settings) > 0 || p.VM("a") != vm || !vm.Lives() {
+	if s := p.nodes["b"].node.roster.Site(t.Context()); len(s.Settings) > 0 || p.VM("a") != vm || !vm.Lives() {
 		t.Errorf("settings: %+v", s.Settings)
 	}
 }

@@ -101,32 +101,32 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 const arbiterRetry = 500 * time.Millisecond
 
 // CheckWitness returns why the witness would not accept a takeover by this host now.
-func (n *Node) CheckWitness(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.Arbiter.Limit())
+func (d *Daemon) CheckWitness(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.Arbiter.Limit())
 	defer cancel()
-	if err := n.arb.Ready(ctx, n.PairNames()...); err != nil {
+	if err := d.arb.Ready(ctx, d.roster.PairNames()...); err != nil {
 		return err
 	}
-	return n.checkSameWitness()
+	return d.checkSameWitness()
 }
 
 // doubtArbiter makes any failed request to the witness count for the witness's verdict, until a
 // check succeeds.
-func (n *Node) doubtArbiter(err error) { n.sup.Recheck(supervise.PartArbiter, err) }
+func (d *Daemon) doubtArbiter(err error) { d.sup.Recheck(supervise.PartArbiter, err) }
 
 // superviseArbiter checks regularly that the witness is ready for a takeover. It also checks those
 // parts of the witness that could fail unnoticed.
-func (n *Node) superviseArbiter() {
-	limit := n.cfg.Arbiter.Limit()
+func (d *Daemon) superviseArbiter() {
+	limit := d.cfg.Arbiter.Limit()
 	var firstFailure time.Time // of the checks that have failed in a row
-	n.sup.Add(supervise.Part{
+	d.sup.Add(supervise.Part{
 		Name: supervise.PartArbiter, Every: lookEvery, Retry: min(lookEvery, arbiterRetry), Limit: limit + time.Second, FailAfter: 2,
 		Check: func(ctx context.Context) error {
 			began := time.Now()
-			err := n.CheckWitness(ctx)
+			err := d.CheckWitness(ctx)
 			if err == nil {
 				firstFailure = time.Time{}
-				n.timeline.recordWitness(time.Now(), "")
+				d.timeline.RecordWitness(time.Now(), "")
 				return nil
 			}
 			why := &arbiter.NotReadyError{Problem: err.Error()}
@@ -136,39 +136,39 @@ func (n *Node) superviseArbiter() {
 			// One quick failure stays out of the timeline. A refusal, a second failure in a row and
 			// a timeout are recorded, with the time of the first failure.
 			if why.Refused || !firstFailure.IsZero() || time.Since(began) >= limit {
-				n.timeline.recordWitness(cmp.Or(firstFailure, began), why.Problem)
+				d.timeline.RecordWitness(cmp.Or(firstFailure, began), why.Problem)
 			}
 			firstFailure = cmp.Or(firstFailure, began)
 			return err
 		},
 	})
-	for _, p := range n.arb.Parts() {
-		n.sup.Check(supervise.PartArbiter+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
+	for _, p := range d.arb.Parts() {
+		d.sup.Check(supervise.PartArbiter+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
 	}
-	if n.cfg.Arbiter.Etcd != nil {
-		n.sup.Check(supervise.PartArbiter+"/place", 15*time.Second, 30*time.Second, 1, n.checkWitnessPlace)
+	if d.cfg.Arbiter.Etcd != nil {
+		d.sup.Check(supervise.PartArbiter+"/place", 15*time.Second, 30*time.Second, 1, d.checkWitnessPlace)
 	}
 }
 
 // checkWitnessPlace returns an error if the witness would fail together with this host. It is a
 // part of its own, because such a witness still serves every other takeover.
-func (n *Node) checkWitnessPlace(ctx context.Context) error {
+func (d *Daemon) checkWitnessPlace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a silent name server is no finding
 	defer cancel()
 	own, _ := arbiter.ListOwnAddresses() // without them, nothing is found
-	if !arbiter.DependsOn(ctx, settings.FollowWitness(n.cfg).Arbiter.Etcd.Endpoints, own) {
+	if !arbiter.DependsOn(ctx, settings.FollowWitness(d.cfg).Arbiter.Etcd.Endpoints, own) {
 		return nil
 	}
-	return errors.New("the witness runs on host " + n.cfg.Node + ", so the VMs stop if this host fails: " +
+	return errors.New("the witness runs on host " + d.cfg.Node + ", so the VMs stop if this host fails: " +
 		"move it to a third machine with colod setup --witness. If etcd has further members, list all of them in arbiter.etcd.endpoints")
 }
 
 // checkSameWitness returns an error that names the hosts that use another witness. No VM can be
 // protected together with such a host.
-func (n *Node) checkSameWitness() error {
+func (d *Daemon) checkSameWitness() error {
 	var names []string
-	for _, d := range n.Drivers() {
-		names = append(names, d.Strangers()...)
+	for _, drv := range d.roster.Drivers() {
+		names = append(names, drv.Strangers()...)
 	}
 	if len(names) == 0 {
 		return nil

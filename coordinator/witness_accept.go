@@ -24,8 +24,8 @@ var errNoEtcd = errors.New("the witness of this host is not etcd")
 
 // AcceptWitness makes all hosts of the site use the etcd that now answers at the configured
 // endpoints.
-func (n *Node) AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error) {
-	a, ok := n.arb.(*etcd.Arbiter)
+func (d *Daemon) AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error) {
+	a, ok := d.arb.(*etcd.Arbiter)
 	if !ok {
 		return api.WitnessAnswer{}, errNoEtcd
 	}
@@ -34,33 +34,33 @@ func (n *Node) AcceptWitness(ctx context.Context, site witness.Site, force bool)
 		return api.WitnessAnswer{}, fmt.Errorf("%w: %w", witness.ErrSilent, err)
 	}
 	defer c.Close()
-	defer n.wakeRegistry()
-	return witness.Accept(ctx, site, n.cfg.Node, c, force)
+	defer d.WakeRegistry()
+	return witness.Accept(ctx, site, d.cfg.Node, c, force)
 }
 
 // AnswerWitness returns what this host knows of its witness. If move is not nil, the host first
 // changes to the witness or the address that move names.
-func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error) {
-	a, ok := n.arb.(*etcd.Arbiter)
+func (d *Daemon) AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error) {
+	a, ok := d.arb.(*etcd.Arbiter)
 	if !ok {
 		return witness.Report{}, errNoEtcd
 	}
 	if move == nil {
-		return n.reportRecords(a)
+		return d.reportRecords(a)
 	}
 	if move.Endpoint != "" {
-		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return settings.SaveWitnessAddress(n.cfg.StateDir, from, to) }); err != nil {
+		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return settings.SaveWitnessAddress(d.cfg.StateDir, from, to) }); err != nil {
 			return witness.Report{}, err
 		}
-		n.log.Info().Str("endpoint", move.Endpoint).Msg("the witness has a new address")
-		return n.reportRecords(a)
+		d.log.Info().Str("endpoint", move.Endpoint).Msg("the witness has a new address")
+		return d.reportRecords(a)
 	}
 	c, err := a.Inspect(ctx)
 	if err != nil {
 		return witness.Report{}, err
 	}
 	defer c.Close()
-	before, err := n.reportRecords(a)
+	before, err := d.reportRecords(a)
 	if err == nil {
 		err = witness.CheckMove(before, c, *move)
 	}
@@ -71,31 +71,31 @@ func (n *Node) AnswerWitness(ctx context.Context, move *witness.Move) (witness.R
 		return witness.Report{}, err
 	}
 	if before.Arbiter != move.To {
-		n.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this host has left its witness for a new one")
+		d.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this host has left its witness for a new one")
 	}
-	for _, d := range n.Drivers() {
-		d.AnnounceArbiter()
+	for _, drv := range d.roster.Drivers() {
+		drv.AnnounceArbiter()
 	}
-	n.wakeRegistry()
-	return n.reportRecords(a)
+	d.WakeRegistry()
+	return d.reportRecords(a)
 }
 
 // reportRecords collects the newest ownership record that this host knows of each VM. It uses the
 // records that this run of colod has seen, and the saved records. Those cover the VMs that have had
 // no driver, or no answer from the witness, in this run.
-func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
-	report := witness.Report{Arbiter: a.ID(), Peers: n.peers()}
-	if e := settings.FollowWitness(n.cfg).Arbiter.Etcd; e != nil {
+func (d *Daemon) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
+	report := witness.Report{Arbiter: a.ID(), Peers: d.peers.Names()}
+	if e := settings.FollowWitness(d.cfg).Arbiter.Etcd; e != nil {
 		report.Endpoint = e.Endpoints[0]
 	}
-	saved, err := driver.ListSavedRecords(n.cfg.StateDir)
+	saved, err := driver.ListSavedRecords(d.cfg.StateDir)
 	if err != nil {
 		return report, err
 	}
 	newest := map[string]arbiter.Record{}
 	add := func(r arbiter.Record) {
 		// The record of a finished trial was removed.
-		isFinishedTrial := trial.Is(r.Pair) && n.Driver(r.Pair) == nil
+		isFinishedTrial := trial.Is(r.Pair) && d.roster.Driver(r.Pair) == nil
 		if r.Generation > newest[r.Pair].Generation && !isFinishedTrial {
 			newest[r.Pair] = r
 		}
@@ -111,7 +111,7 @@ func (n *Node) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 		}
 	}
 	report.Records = slices.Collect(maps.Values(newest))
-	for _, st := range collectStatuses(n.Drivers(), (*driver.Driver).Status) {
+	for _, st := range collectStatuses(d.roster.Drivers(), (*driver.Driver).Status) {
 		if st.State == pair.Solo.String() {
 			report.Alone = append(report.Alone, st.Pair)
 		}

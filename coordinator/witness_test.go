@@ -59,7 +59,7 @@ func (p *witnessPair) accept(node string, force bool) (*api.WitnessAnswer, error
 		}
 		p.await(name, "facts of the others", func(api.PairStatus) bool {
 			for other, o := range p.nodes {
-				if runs := o.node.ctx.Err() == nil; other != name && runs != (n.node.Peer(other) != nil) {
+				if runs := o.node.ctx.Err() == nil; other != name && runs != (n.node.peers.Peer(other) != nil) {
 					return false
 				}
 			}
@@ -108,7 +108,7 @@ func (p *witnessPair) expectRecord(want arbiter.Record) {
 			p.T.Fatalf("%s reads %+v, want %+v", name, got, want)
 		}
 		p.await(name, "a witness that is ready", func(s api.PairStatus) bool {
-			return s.Generation == want.Generation && len(n.node.Driver("g").Strangers()) == 0 &&
+			return s.Generation == want.Generation && len(n.node.roster.Driver("g").Strangers()) == 0 &&
 				slices.ContainsFunc(n.node.Status().Supervision, func(s api.SupervisedPart) bool { return s.Part == supervise.PartArbiter && s.State == "ok" })
 		})
 	}

@@ -1,14 +1,9 @@
 package driver
 
 import (
-	"context"
-	"crypto/tls"
-	"net"
-
 	"colod/coordinator/host/machine"
 	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
-	"colod/coordinator/peer"
 )
 
 // excuseCDs drops the digests from the request if this host has run the VM before, so that only the
@@ -32,13 +27,7 @@ func (d *Driver) checkCDs(from string, p *pair.Prepare) (why string, fetches boo
 	if why == "" {
 		return "", false
 	}
-	job, status, fetches := d.cds.Begin(d.cfg, p.CDROMs, func(ctx context.Context) (net.Conn, error) {
-		raw, err := d.network.Dial(ctx, from, peer.ClassAPI, false)
-		if err != nil {
-			return nil, err
-		}
-		return tls.Client(raw, d.Sessions.streams.Identity.Client(from)), nil
-	})
+	job, status, fetches := d.cds.Begin(d.cfg, p.CDROMs, d.network.API(from))
 	if job != nil {
 		d.watchers.Go(func() {
 			if err := job(d.ctx); err == nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -122,6 +123,8 @@ type Network interface {
 	Send(to, pair, kind string, body any)
 	// Dial connects to a host over the healthiest network path. TLS is up to the caller.
 	Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error)
+	// API sends HTTP requests to another host's API.
+	API(host string) http.RoundTripper
 	// Candidates returns the facts of the hosts in ready. Unless only is set, it adds those of the
 	// connected spares.
 	Candidates(ready []string, only bool) []placement.Facts

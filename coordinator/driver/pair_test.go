@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -269,6 +271,9 @@ func (s *testSide) accept(raw net.Conn, from string, class peer.Class, plain boo
 	}
 	return s.Sessions.AcceptState(context.Background(), in)
 }
+
+// API is that of a host that serves no file.
+func (s *testSide) API(string) http.RoundTripper { return http.NewFileTransport(http.Dir(os.DevNull)) }
 
 func (s *testSide) Candidates(ready []string, _ bool) (all []placement.Facts) {
 	for _, name := range ready {

@@ -27,15 +27,15 @@ const (
 	warnEvery       = 30 * time.Second // between two warnings about too many strangers
 )
 
-// Handler takes over a connection whose preamble was read. It runs on a goroutine of its own and
-// owns the connection. Once it has authenticated the other side, it calls netconn.Known(ctx) or
+// ConnHandler takes over a connection whose preamble was read. It runs on a goroutine of its own
+// and owns the connection. Once it has authenticated the other side, it calls netconn.Known(ctx) or
 // returns.
-type Handler func(ctx context.Context, conn net.Conn, plain bool)
+type ConnHandler func(ctx context.Context, conn net.Conn, plain bool)
 
 // Listener accepts the connections of the other hosts.
 type Listener struct {
 	addrs    []string
-	handlers map[Class]Handler
+	handlers map[Class]ConnHandler
 	log      zerolog.Logger
 	isHost   func(net.Addr) bool
 
@@ -59,7 +59,7 @@ func Listen(addrs []string, log zerolog.Logger) (*Listener, error) {
 		return nil, errors.New("listen for other hosts: no address")
 	}
 	l := &Listener{
-		addrs: addrs, handlers: map[Class]Handler{}, log: log, isHost: func(net.Addr) bool { return false },
+		addrs: addrs, handlers: map[Class]ConnHandler{}, log: log, isHost: func(net.Addr) bool { return false },
 		strangers: netconn.NewGate(maxStrangers), hosts: netconn.NewGate(maxOfHosts), lns: make([]net.Listener, len(addrs)), errs: make([]error, len(addrs)),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -105,7 +105,7 @@ func (l *Listener) Err() error {
 func (l *Listener) Nodes(is func(net.Addr) bool) { l.isHost = is }
 
 // Handle sets the handler of a class. Call it before Serve.
-func (l *Listener) Handle(c Class, h Handler) { l.handlers[c] = h }
+func (l *Listener) Handle(c Class, h ConnHandler) { l.handlers[c] = h }
 
 // Serve starts accepting.
 func (l *Listener) Serve() {

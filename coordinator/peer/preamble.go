@@ -1,11 +1,3 @@
-// Package peer connects colod to the other hosts. Each host has one TCP listener, which accepts
-// connections of several classes (see [Class]). They use mutual TLS 1.3. The control connection,
-// [Link], carries heartbeats and a bounded stream of messages.
-//
-// What another host sends is untrusted input. Its length is bounded before it is read, its content
-// is checked, and any fault in it ends the connection, never the service. The package decides
-// nothing about roles. It only reports that the other host is connected, is silent, or has sent a
-// message.
 package peer
 
 import (

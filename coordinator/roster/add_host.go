@@ -26,20 +26,20 @@ import (
 // addHost makes a connected host a member, and has it join the VMs. The other spares become members
 // too, because VMs that are made on the new host would otherwise not list them.
 func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer, error) {
-	if name != r.cfg.Node && r.daemon.Peer(name) == nil {
+	if name != r.cfg.Node && r.peers.Peer(name) == nil {
 		return nil, fmt.Errorf("host %s is not connected to host %s: see colod host list", name, r.cfg.Node)
 	}
 	hosts := []string{name}
 	if r.cfg.Spare.Bridge != "" {
 		hosts = append(hosts, r.cfg.Node)
 	}
-	for _, other := range r.daemon.ListPeers() {
-		if peer := r.daemon.Peer(other); peer != nil && peer.Spare {
+	for _, other := range r.peers.Names() {
+		if peer := r.peers.Peer(other); peer != nil && peer.Spare {
 			hosts = append(hosts, other)
 		}
 	}
 	// An empty exchange only merges the hosts' descriptions.
-	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
+	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
 	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
 		if c.IsRemoved(name) {
 			return fmt.Errorf("host %s was removed from the site: run colod setup --undo there first", name)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -68,7 +67,7 @@ func (r *Roster) watchCarrying() {
 // connected hosts. In a site of two hosts, VMs with a driver are left out, because the VM's own
 // status says why it is unprotected.
 func (r *Roster) listCandidateVMs() map[string][]string {
-	peers, hosts := r.daemon.ListPeers(), map[string][]string{}
+	peers, hosts := r.peers.Names(), map[string][]string{}
 	isCandidate := func(name string) bool {
 		if d := r.Driver(name); d != nil {
 			return len(peers) > 1 && d.Role() == pair.NoRole && d.VM() == nil
@@ -78,7 +77,7 @@ func (r *Roster) listCandidateVMs() map[string][]string {
 		return r.cfg.Spare.Bridge != "" && !trial.Is(name) && findPair(r.applied.Load().Pairs, name) == nil
 	}
 	for _, host := range slices.Sorted(slices.Values(peers)) {
-		if peer := r.daemon.Peer(host); peer != nil {
+		if peer := r.peers.Peer(host); peer != nil {
 			for _, name := range peer.Pairs {
 				if isCandidate(name) {
 					hosts[name] = append(hosts[name], host)
@@ -112,7 +111,7 @@ func (r *Roster) explainUncarried(name string, hosts []string) string {
 func (r *Roster) fetchDemand(name string, hosts []string) (found *carry.Demand) {
 	for _, host := range hosts {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
-		demand, err := carry.FetchDemand(ctx, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) }, name)
+		demand, err := carry.FetchDemand(ctx, r.peers.API(host), name)
 		cancel()
 		switch {
 		case err != nil || demand.Spec.Pair != name:

@@ -1,10 +1,9 @@
 package roster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
+	"net/http"
 	"os"
 	"slices"
 
@@ -27,12 +26,12 @@ func (r *Roster) IsNextCD(name, path string) bool {
 // It returns a text on the progress, and the copies that have failed.
 func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 	for name, p := range r.site.outcome.Load().next {
-		var dials []carry.Dial
+		var hosts []http.RoundTripper
 		for _, host := range r.listHostsOf(p) {
-			dials = append(dials, func(ctx context.Context) (net.Conn, error) { return r.daemon.DialAPI(ctx, host) })
+			hosts = append(hosts, r.peers.API(host))
 		}
 		for _, path := range listLackingCDs(p) {
-			if percent, err := r.cds.Seek(r.ctx, name, path, dials); err != nil {
+			if percent, err := r.cds.Seek(r.ctx, name, path, hosts); err != nil {
 				open = append(open, api.ConfigChange{Pair: name, Kind: api.ConfigChanged, Keys: []string{"cdroms"}, Reason: fmt.Sprintf("%s cannot be copied to this host: %v", path, err)})
 			} else {
 				progress = fmt.Sprintf("%s is being copied to host %s: %d %%", path, r.cfg.Node, percent)
@@ -46,7 +45,7 @@ func (r *Roster) fetchCDs() (progress string, open []api.ConfigChange) {
 // copy of it.
 func (r *Roster) listHostsOf(p *config.Pair) []string {
 	d := r.Driver(p.Name)
-	spares := slices.DeleteFunc(r.daemon.ListPeers(), func(host string) bool {
+	spares := slices.DeleteFunc(r.peers.Names(), func(host string) bool {
 		return p.NodeOf(host).Name != "" || d == nil || !d.HasPart(host)
 	})
 	return append(p.Peers(r.cfg.Node), spares...)

@@ -99,7 +99,7 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 		return fmt.Errorf("the VM keeps running, because it would not be started again: %w", err)
 	}
 	// An empty exchange only merges this host's description with those of the hosts that differ.
-	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
+	r.askHosts(ctx, r.peers.ListDiffering(r.site.Digest()), settings.Exchange{})
 	// An empty edit merges it with the witness's description, and records this host's file there.
 	// If that fails, the newest settings are not known, so the restart is refused.
 	if err := r.commitSite(ctx, settings.Edit{}); err != nil {

@@ -109,7 +109,7 @@ func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*ap
 		return nil, err
 	}
 	own := r.answerAsHost(settings.Exchange{Pair: p.Name, Apply: true})
-	r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{})
+	r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{})
 	return &api.SiteAnswer{Revision: own.Revision, Changed: []api.Setting{}, Hosts: []api.SiteHost{own}}, nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/site"
+	"colod/coordinator/trial"
 )
 
 // This file holds a VM's start back until this host knows the VM's present settings, because the
@@ -37,6 +38,9 @@ func (r *Roster) recoverSite() {
 // own start needs the witness's description. hasQEMU says that the VM's QEMU runs here already. The
 // call then never waits for the witness.
 func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, hasQEMU bool) string {
+	if trial.Is(p.Name) { // a trial's VM has no settings
+		return ""
+	}
 	_, confirmed := r.confirmed.Load(p.Name)
 	asksWitness := !confirmed && !hasQEMU
 	if asksWitness {

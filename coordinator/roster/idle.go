@@ -148,10 +148,10 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 		return err
 	}
 	for _, node := range p.cfg.Nodes {
-		r.daemon.Know(node)
+		r.peers.Add(node)
 	}
 	var heard []string
-	r.daemon.WithStatuses(p.cfg.Name, func(statuses map[string][]byte) {
+	r.peers.WithStatuses(p.cfg.Name, func(statuses map[string][]byte) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.idle = slices.DeleteFunc(r.idle, func(o *idlePair) bool { return o == p })
@@ -186,7 +186,7 @@ func (r *Roster) ListIdleStatuses() (all []api.PairStatus) {
 			Peers: []api.Peer{}, Reason: "colod cannot serve this VM on this host, and tries again: " + p.why,
 		}
 		for _, name := range p.cfg.Peers(r.cfg.Node) {
-			st.Peers = append(st.Peers, api.Peer{Node: name, Up: r.daemon.Connected(name)})
+			st.Peers = append(st.Peers, api.Peer{Node: name, Up: r.peers.Connected(name)})
 		}
 		if len(st.Peers) > 0 {
 			st.Peer = st.Peers[0]
@@ -210,7 +210,7 @@ func (r *Roster) RefuseIdle(from, name, kind string, body []byte) bool {
 			return true
 		}
 		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign("host " + r.cfg.Node + " cannot serve the VM: " + why), Cause: pair.CauseOther}
-		r.daemon.Send(from, name, refusal.Kind(), refusal)
+		r.peers.Send(from, name, refusal.Kind(), refusal)
 	}
 	return true
 }

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/rs/zerolog"
-
 	"colod/coordinator/api"
 	"colod/coordinator/host/vmfiles"
 	"colod/coordinator/site"
@@ -35,7 +33,7 @@ func TestOldRemovalDeletesNothing(t *testing.T) {
 	must.OK(t, err)
 
 	must.OK(t, os.WriteFile(settings.StateFile(r.cfg), old, 0o600))
-	again := Open(t.Context(), s.Config("a"), loneHost{}, zerolog.Nop())
+	again := openLone(t, s)
 	again.arb = r.arb
 	if cleanOnce(again); !exists(filepath.Join(s.Dir, "a", "g.raw")) {
 		t.Error("the image of the later VM was deleted")
@@ -61,7 +59,7 @@ func TestStartWaitsForTheWitnessDescription(t *testing.T) {
 		return err
 	}}))
 	must.OK(t, os.WriteFile(settings.StateFile(r.cfg), old, 0o600))
-	again := Open(t.Context(), s.Config("a"), loneHost{}, zerolog.Nop())
+	again := openLone(t, s)
 	again.arb = r.arb
 	if again.ExplainUnknownSettings(t.Context(), &again.cfg.Pairs[0], false) == "" {
 		t.Error("the VM may start with last week's memory")

@@ -9,6 +9,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/coordinator/pair"
+	"colod/coordinator/trial"
 )
 
 // This file orders the automatic starts of VMs, as after a power cut, by the keys start.order and
@@ -28,6 +29,9 @@ type startOrder struct {
 
 // ExplainStartOrder says for which VM the automatic start of p waits, or returns "".
 func (r *Roster) ExplainStartOrder(p *config.Pair) string {
+	if trial.Is(p.Name) { // a trial's VM has no settings
+		return ""
+	}
 	// A VM without start.order starts after all VMs that have one.
 	rank := func(p *config.Pair) int { return cmp.Or(p.Start.Order, math.MaxInt) }
 	var earlier []*config.Pair
@@ -69,7 +73,7 @@ func (r *Roster) findStart(name string) (at time.Time) {
 	case d.VM() != nil && d.Role() == pair.Speaker:
 		return time.Now()
 	}
-	r.daemon.WithStatuses(name, func(byHost map[string][]byte) {
+	r.peers.WithStatuses(name, func(byHost map[string][]byte) {
 		for _, body := range byHost {
 			// Ignore an error, because the driver has logged it.
 			msg, _ := pair.DecodeMessage(pair.Status{}.Kind(), body)

@@ -49,7 +49,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 		return answer, err
 	}
 	// An empty exchange only merges the hosts' descriptions.
-	r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{})
+	r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{})
 	edit := settings.Edit{By: by, File: file, Share: true}
 	touched, warnings, err := r.tryReload(edit)
 	shared := len(touched) > 0
@@ -79,7 +79,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	for i, p := range after.Config.Pairs {
 		losses[p.Name] = r.explainLoss(findPair(r.applied.Load().Pairs, p.Name), &after.Config.Pairs[i], slices.Contains(touched, p.Name))
 	}
-	others.Go(func() { r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{Apply: shared}) })
+	others.Go(func() { r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{Apply: shared}) })
 	r.forgetFailures(file)
 	answer.Changes = append(answer.Changes, r.applyLocked(SettleWait)...)
 	for i, c := range answer.Changes {
@@ -116,7 +116,7 @@ func (r *Roster) tryReload(edit settings.Edit) (touched []string, warnings []str
 	for _, name := range touched {
 		var hosts []api.SiteHost
 		if err = h.CheckResult(draft, name); err == nil {
-			hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), settings.Exchange{Pair: name, Try: draft.Description})
+			hosts = r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{Pair: name, Try: draft.Description})
 			err = findRefusal(hosts)
 		}
 		if err != nil {
@@ -223,7 +223,7 @@ func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	if slices.Contains(appliedKeys, "notify") || slices.ContainsFunc(written, settings.TakesContent) {
 		r.daemon.RestartNotify()
 	}
-	r.daemon.SetListen(next.API.Listen)
+	r.onListen(next.API.Listen)
 	if len(appliedKeys) > 0 {
 		changes = append(changes, api.ConfigChange{Kind: api.ConfigChanged, Keys: appliedKeys, Applied: true})
 	}
@@ -412,7 +412,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 // reconfigure gives a running driver another entry, which may list further hosts.
 func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
 	for _, node := range p.Nodes {
-		r.daemon.Know(node)
+		r.peers.Add(node)
 	}
 	return d.Reconfigure(r.ctx, p)
 }
@@ -441,7 +441,7 @@ func (r *Roster) removePair(p *config.Pair) error {
 	}
 	r.unpark(idle)
 	r.setApplied(p.Name, nil)
-	if board := r.daemon.Registry(); board != nil {
+	if board := r.registry; board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()
 		if err := board.Forget(ctx, p.Name, r.cfg.Node); err != nil {
@@ -513,7 +513,7 @@ func (r *Roster) checkFit(p *config.Pair) error {
 		return errors.New("the addresses of this host have changed, which needs systemctl restart colod")
 	}
 	for _, node := range p.Nodes {
-		if known, ok := r.daemon.FindPeer(node.Name); ok && !slices.Equal(known.Addresses(), node.Addresses()) {
+		if known, ok := r.peers.Lookup(node.Name); ok && !slices.Equal(known.Addresses(), node.Addresses()) {
 			return fmt.Errorf("the addresses of host %s have changed, which needs systemctl restart colod", node.Name)
 		}
 	}

@@ -50,7 +50,7 @@ func (r *Roster) readmitHost(ctx context.Context, q *api.SiteChange, by string) 
 // name.
 func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
 	name, answer := q.RemoveHost, &api.SiteAnswer{Changed: []api.Setting{}, Hosts: []api.SiteHost{}}
-	isUp := name == r.cfg.Node || r.daemon.Connected(name)
+	isUp := name == r.cfg.Node || r.peers.Connected(name)
 	if q.Force && isUp {
 		return nil, fmt.Errorf("host %s answers, so its VMs can be moved: --force is only for a lost host", name)
 	}
@@ -69,7 +69,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 			return err
 		}
 		// This comes first, because a replacement of the authorities may be waiting for that host.
-		if board := r.daemon.Registry(); board != nil && !isUp && !c.IsRemoved(name) {
+		if board := r.registry; board != nil && !isUp && !c.IsRemoved(name) {
 			if err := board.NoteLostHost(ctx, name); err != nil {
 				return &settings.ArbiterError{Err: err}
 			}
@@ -86,9 +86,9 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 	}
 	done := settings.Exchange{Apply: true, Removed: name}
 	// Ask the other hosts first, because this host ends links when it applies the removal.
-	answer.Hosts = r.askHosts(r.ctx, r.daemon.ListPeers(), done)
+	answer.Hosts = r.askHosts(r.ctx, r.peers.Names(), done)
 	answer.Hosts, answer.Revision = append(answer.Hosts, r.answerAsHost(done)), r.site.Description().Revision()
-	if board := r.daemon.Registry(); board != nil {
+	if board := r.registry; board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()
 		if err := board.ForgetNode(ctx, name); err != nil {
@@ -101,7 +101,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 // listHolders returns the result of listHeld for each host that has answered, this host included.
 func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	holders := map[string]map[string]uint64{r.cfg.Node: r.listHeld()}
-	for _, answer := range r.exchangeWith(ctx, r.daemon.ListPeers(), settings.Exchange{ListsHeld: true}) {
+	for _, answer := range r.exchangeWith(ctx, r.peers.Names(), settings.Exchange{ListsHeld: true}) {
 		if answer.Host.Unreached == "" {
 			holders[answer.Host.Node] = answer.Held
 		}
@@ -182,10 +182,10 @@ func judgeDependence(d settings.Description, record arbiter.Record, name, host s
 // it ends all links that no VM uses. The caller holds r.changing.
 func (r *Roster) forgetRemoved() {
 	isOut := r.IsRemoved(r.cfg.Node)
-	for _, host := range r.daemon.ListPeers() {
-		isUsed := r.daemon.Connected(host) && slices.ContainsFunc(r.Drivers(), func(d *driver.Driver) bool { return r.usesLink(d, host) })
+	for _, host := range r.peers.Names() {
+		isUsed := r.peers.Connected(host) && slices.ContainsFunc(r.Drivers(), func(d *driver.Driver) bool { return r.usesLink(d, host) })
 		if (isOut || r.IsRemoved(host)) && !isUsed {
-			r.daemon.Forget(host)
+			r.peers.Forget(host)
 		}
 	}
 	for _, d := range r.Drivers() {
@@ -223,5 +223,5 @@ func (r *Roster) listsRemoved(d *driver.Driver) bool {
 // hasRemovedPeer reports whether forgetRemoved has something left to do.
 func (r *Roster) hasRemovedPeer() bool {
 	return slices.ContainsFunc(r.Drivers(), r.listsRemoved) ||
-		slices.ContainsFunc(r.daemon.ListPeers(), func(host string) bool { return r.IsRemoved(host) || r.IsRemoved(r.cfg.Node) })
+		slices.ContainsFunc(r.peers.Names(), func(host string) bool { return r.IsRemoved(host) || r.IsRemoved(r.cfg.Node) })
 }

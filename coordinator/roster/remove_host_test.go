@@ -55,9 +55,6 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 	}
 }
 
-func (loneHost) Connected(string) bool       { return false }
-func (loneHost) Registry() registry.Registry { return nil }
-
 func TestObstacleKeepsAHost(t *testing.T) {
 	r, _ := openHost(t)
 	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "b"})
@@ -68,11 +65,7 @@ func TestObstacleKeepsAHost(t *testing.T) {
 	}
 }
 
-// hostWithoutNotes has a registry that cannot note a lost host.
-type hostWithoutNotes struct{ loneHost }
-
-func (hostWithoutNotes) Registry() registry.Registry { return noNotes{} }
-
+// noNotes is a registry that cannot note a lost host.
 type noNotes struct{ registry.Registry }
 
 func (noNotes) NoteLostHost(context.Context, string) error { return context.DeadlineExceeded }
@@ -80,7 +73,7 @@ func (noNotes) ForgetNode(context.Context, string) error   { return nil }
 
 func TestLostHostIsNotedFirst(t *testing.T) {
 	r, _ := openHost(t)
-	r.daemon = hostWithoutNotes{}
+	r.registry = noNotes{}
 	if _, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b", Force: true}, "root"); !errors.Is(err, context.DeadlineExceeded) || r.IsRemoved("b") {
 		t.Errorf("without the note: %v, removed: %t", err, r.IsRemoved("b"))
 	}

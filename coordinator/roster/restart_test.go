@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/host/platformtest"
 	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
+	"colod/coordinator/peer"
 	"colod/coordinator/site"
 	"colod/coordinator/site/hostapi"
 	"colod/coordinator/site/placement"
@@ -30,16 +31,21 @@ import (
 
 // These tests pin the refusals before a restart, and "The undo" of docs/dev/site.md.
 
-// loneHost is the daemon and the network of a host that reaches no other one. It departs, so a
+// loneHost is the daemon of a host that reaches no other one. It departs, so a
 // change of the description replaces no driver.
 type loneHost struct{ Daemon }
 
 func (loneHost) Departs() bool                            { return true }
 func (loneHost) Own() placement.Facts                     { return placement.Facts{} }
-func (loneHost) ListPeers() []string                      { return nil }
-func (loneHost) ListDifferingPeers(string) []string       { return nil }
 func (loneHost) Cluster(context.Context) api.Cluster      { return api.Cluster{} }
 func (loneHost) PairStatus(string) (api.PairStatus, bool) { return api.PairStatus{}, false }
+
+// openLone opens the roster of host a, whose links to other hosts are never started.
+func openLone(t *testing.T, s *platformtest.Site) *Roster {
+	r := Open(t.Context(), s.Config("a"), loneHost{}, zerolog.Nop())
+	r.peers, r.boot = peer.NewSet(t.Context(), peer.Options{Config: r.cfg, Own: r}), 1
+	return r
+}
 
 // noNetwork has the methods that a driver calls on a host that reaches no other one.
 type noNetwork struct{ driver.Network }
@@ -80,7 +86,7 @@ func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 	for _, name := range []string{"g.raw", "g.iso"} {
 		must.OK(t, os.WriteFile(filepath.Join(s.Dir, "a", name), []byte(strings.Repeat("data", 1<<18)), 0o600))
 	}
-	r := Open(t.Context(), s.Config("a"), loneHost{}, zerolog.Nop())
+	r := openLone(t, s)
 	witness, err := arbiter.OpenFile(t.TempDir())
 	must.OK(t, err)
 	r.arb = witness

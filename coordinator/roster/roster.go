@@ -13,7 +13,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -28,19 +27,16 @@ import (
 	"colod/coordinator/host/carry"
 	"colod/coordinator/host/platform"
 	"colod/coordinator/host/preflight"
-	"colod/coordinator/site"
+	"colod/coordinator/peer"
 	"colod/coordinator/site/placement"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/registry"
 	"colod/internal/util/coarse"
 )
 
-// Daemon is what a roster needs of the rest of colod. The roster never calls it with Roster.mu
-// held.
+// Daemon has what concerns the whole host, and so needs several of its parts. The roster calls
+// neither the Daemon nor the peer.Set with Roster.mu held.
 type Daemon interface {
-	Peers
-	// Boot is the number of this run of colod.
-	Boot() uint64
 	// NewDriver makes the driver of the VM with the entry p. For boot, see MakeBoot.
 	NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error)
 	PairStatus(name string) (api.PairStatus, bool)
@@ -48,38 +44,12 @@ type Daemon interface {
 	Own() placement.Facts
 	// Departs reports whether this host is being shut down.
 	Departs() bool
-	// Registry returns the witness's list of hosts and VMs, or nil if the witness keeps none.
-	Registry() registry.Registry
+	// Cluster returns all hosts and VMs of the site.
+	Cluster(context.Context) api.Cluster
+	// WakeRegistry makes the daemon write its entries to the registry soon.
 	WakeRegistry()
 	// RestartNotify makes the daemon send its notifications by the applied configuration.
 	RestartNotify()
-	// SetListen gives the daemon the present value of api.listen.
-	SetListen(address string)
-}
-
-// Peers gives the roster access to the other hosts.
-type Peers interface {
-	ListPeers() []string
-	FindPeer(name string) (config.PairNode, bool)
-	// Know makes the link to a host, if there is none.
-	Know(config.PairNode)
-	// Forget ends the link to a host.
-	Forget(name string)
-	Connected(name string) bool
-	// Peer is a connected host's description of itself, or nil.
-	Peer(name string) *registry.Node
-	Cluster(context.Context) api.Cluster
-	Send(to, pair, kind string, body any)
-	// WithStatuses calls use with each connected host's newest status of a VM. No newer status is
-	// delivered until use returns.
-	WithStatuses(pair string, use func(byHost map[string][]byte))
-	// ListDifferingPeers returns the connected hosts whose description of the site has another
-	// digest.
-	ListDifferingPeers(digest string) []string
-	Exchange(ctx context.Context, host string, q settings.Exchange) (settings.Exchanged, error)
-	DialAPI(ctx context.Context, host string) (net.Conn, error)
-	// FetchSpec returns the entry with which another host runs a VM.
-	FetchSpec(ctx context.Context, host, pair string) (registry.Spec, error)
 }
 
 // Witness holds the VMs' ownership records and the site's description.
@@ -98,7 +68,12 @@ type Roster struct {
 	// Set by OpenPairs.
 	platform platform.Platform
 	arb      Witness
+	registry registry.Registry // nil if the witness keeps none
 	sup      *supervise.Supervisor
+	peers    *peer.Set
+	boot     uint64
+
+	onListen func(address string) // see WatchListen
 
 	cfg     *config.Config                // the file and the site's settings, at colod's start
 	applied atomic.Pointer[config.Config] // cfg, with what was changed since
@@ -136,16 +111,31 @@ type Roster struct {
 // Open reads this host's stored description of the site, and lays it over the host's file. No VM
 // gets a driver before OpenPairs.
 func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.Logger) *Roster {
-	r := &Roster{daemon: daemon, log: log, ctx: ctx, drivers: map[string]*driver.Driver{}, making: map[string]bool{}}
+	r := &Roster{daemon: daemon, log: log, ctx: ctx, onListen: func(string) {}, drivers: map[string]*driver.Driver{}, making: map[string]bool{}}
 	r.cfg = r.openSite(file)
 	r.applied.Store(r.cfg)
 	return r
 }
 
+// Parts are the parts of the host that a roster uses once it has drivers. They are made after Open,
+// because they need the configuration with the site's settings.
+type Parts struct {
+	Platform    platform.Platform
+	Witness     Witness
+	Registry    registry.Registry // nil if the witness keeps none
+	Supervision *supervise.Supervisor
+	Peers       *peer.Set
+	Boot        uint64 // the number of this run of colod
+}
+
+// WatchListen makes the roster call watch with the value of api.listen whenever it applies the
+// configuration. watch must not block. It must be set before OpenPairs.
+func (r *Roster) WatchListen(watch func(address string)) { r.onListen = watch }
+
 // OpenPairs makes the drivers of the configured VMs, and of the VMs that this host served as a
 // spare when colod ended. It runs before the links to the other hosts are started.
-func (r *Roster) OpenPairs(host platform.Platform, arb Witness, sup *supervise.Supervisor) {
-	r.platform, r.arb, r.sup = host, arb, sup
+func (r *Roster) OpenPairs(p Parts) {
+	r.platform, r.arb, r.registry, r.sup, r.peers, r.boot = p.Platform, p.Witness, p.Registry, p.Supervision, p.Peers, p.Boot
 	if err := preflight.EndTrial(r.ctx, r.trialDir()); err != nil {
 		r.log.Warn().Err(err).Msg("a QEMU with which an earlier colod has tried a machine does not end")
 	}
@@ -240,7 +230,7 @@ func (r *Roster) PairNames() []string {
 // Add makes the driver of a VM, with the boot number of the daemon. It leaves the applied
 // configuration as it is.
 func (r *Roster) Add(p *config.Pair) error {
-	d, err := r.daemon.NewDriver(p, r.daemon.Boot())
+	d, err := r.daemon.NewDriver(p, r.boot)
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func (r *Roster) keepSite() {
 	t := time.NewTicker(siteEvery)
 	defer t.Stop()
 	for last := ""; ; {
-		r.askHosts(r.ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
+		r.askHosts(r.ctx, r.peers.ListDiffering(r.site.Digest()), settings.Exchange{})
 		err := r.commitSite(r.ctx, settings.Edit{})
 		if r.ctx.Err() != nil {
 			return
@@ -161,9 +161,9 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Ex
 		wg.Go(func() {
 			var answer settings.Exchanged
 			var err error
-			if !r.daemon.Connected(name) {
+			if !r.peers.Connected(name) {
 				err = errors.New("it is not connected")
-			} else if answer, err = r.daemon.Exchange(ctx, name, q); err == nil {
+			} else if answer, err = r.sendExchange(ctx, name, q); err == nil {
 				r.site.Learn(answer.Shared)
 			}
 			if answers[i] = answer; err != nil {
@@ -243,7 +243,7 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 // askAllHosts asks this host and all other hosts. This host's answer comes first.
 func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.SiteHost {
 	others := make(chan []api.SiteHost, 1)
-	go func() { others <- r.askHosts(ctx, r.daemon.ListPeers(), q) }()
+	go func() { others <- r.askHosts(ctx, r.peers.Names(), q) }()
 	own := r.answerAsHost(q)
 	return append([]api.SiteHost{own}, <-others...)
 }
@@ -251,7 +251,7 @@ func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.Sit
 // Site returns the newest description that this host can get, as colod site shows it.
 func (r *Roster) Site(ctx context.Context) api.Site {
 	s := api.Site{Node: r.cfg.Node}
-	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
+	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
 	var failed *settings.ArbiterError
 	if err := r.commitSite(ctx, settings.Edit{}); errors.As(err, &failed) {
 		s.Problem = "the witness does not answer: " + failed.Err.Error()
@@ -297,7 +297,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if q.Keep {
 		return r.keepEntry(ctx, q.Pair, by)
 	}
-	r.askHosts(ctx, r.daemon.ListPeers(), settings.Exchange{})
+	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
 	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
 		return nil, err
 	}
@@ -399,7 +399,7 @@ func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.Si
 	}
 	// The spares that have a part in the VM need the removal too, although its entry lacks them.
 	var spares []string
-	for _, node := range append(r.daemon.ListPeers(), r.cfg.Node) {
+	for _, node := range append(r.peers.Names(), r.cfg.Node) {
 		if d := r.Driver(q.Pair); d != nil && d.Config().NodeOf(node).Name == "" && (node == r.cfg.Node || d.HasPart(node)) {
 			spares = append(spares, node)
 		}

@@ -85,12 +85,12 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	if trial.Is(name) {
 		return // the trial VM was removed here, and the sender is about to remove it too
 	}
-	isSpare := r.cfg.Spare.Bridge != "" && r.daemon.Registry() != nil && !r.IsRemoved(r.cfg.Node)
+	isSpare := r.cfg.Spare.Bridge != "" && r.registry != nil && !r.IsRemoved(r.cfg.Node)
 	if !isSpare || kind != (pair.Prepare{}).Kind() {
 		// The primary may have seen this host as ready before a reload removed the VM here.
 		if msg, err := pair.DecodeMessage(kind, body); err == nil && kind == (pair.Prepare{}).Kind() {
 			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "the configuration of host " + r.cfg.Node + " has no such VM", Cause: pair.CauseOther}
-			r.daemon.Send(from, name, refusal.Kind(), refusal)
+			r.peers.Send(from, name, refusal.Kind(), refusal)
 		}
 		if !isSpare && kind != (pair.Status{}).Kind() {
 			r.log.Warn().Str("peer", from).Str("pair", name).Str("kind", kind).Msg("message about a VM that the two hosts do not share; compare the configurations")
@@ -104,7 +104,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	}
 	if r.daemon.Departs() {
 		refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: "host " + r.cfg.Node + " is being shut down", Cause: pair.CauseOther}
-		r.daemon.Send(from, name, refusal.Kind(), refusal)
+		r.peers.Send(from, name, refusal.Kind(), refusal)
 		return
 	}
 	body = bytes.Clone(body) // the link owns the original buffer
@@ -127,7 +127,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 		if err != nil {
 			r.log.Warn().Err(err).Str("pair", name).Str("peer", from).Msg("this spare host cannot take the VM")
 			refusal := pair.Refused{Session: msg.(pair.Prepare).Session, Reason: termsafe.Foreign(r.cfg.Node + ": " + err.Error()), Cause: pair.CauseOther}
-			r.daemon.Send(from, name, refusal.Kind(), refusal)
+			r.peers.Send(from, name, refusal.Kind(), refusal)
 			return
 		}
 		d.Peers.Meet(from)
@@ -140,10 +140,16 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
-	spec, err := r.daemon.FetchSpec(ctx, from, name)
+	spec, err := r.fetchSpec(ctx, from, name)
 	if err != nil {
 		return nil, err
 	}
+	return r.takeVM(spec)
+}
+
+// takeVM makes the driver of a VM from another host's entry.
+func (r *Roster) takeVM(spec registry.Spec) (*driver.Driver, error) {
+	name := spec.Pair
 	// admitTaken knows the taps and files of other VMs only from their drivers. So no other VM may
 	// get or lose its driver until this VM has one.
 	r.changing.Lock()
@@ -244,7 +250,7 @@ func (r *Roster) describeCards(g *takenPair) settings.SpareCards {
 // openTaken makes the driver of a taken VM, and the links to the VM's hosts.
 func (r *Roster) openTaken(p *config.Pair) error {
 	for _, node := range p.Nodes {
-		r.daemon.Know(node)
+		r.peers.Add(node)
 	}
 	if err := r.Add(p); err != nil {
 		return err
@@ -397,7 +403,7 @@ func (r *Roster) retireLocked(d *driver.Driver) {
 	r.mu.Unlock()
 	d.Rest(false)
 	err := errors.Join(d.Close(false), r.removeFetchedCDs(taken), r.removeTaken(d.Name()))
-	if board := r.daemon.Registry(); board != nil {
+	if board := r.registry; board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()
 		err = errors.Join(err, board.Forget(ctx, d.Name(), r.cfg.Node))

@@ -1,7 +1,6 @@
 package roster
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -42,15 +41,7 @@ func TestVacant(t *testing.T) {
 // slowSpare is the daemon of a spare that takes a while to make a driver.
 type slowSpare struct {
 	loneHost
-	entries map[string][]byte
 	options driver.Options
-}
-
-func (slowSpare) Boot() uint64         { return 1 }
-func (slowSpare) Know(config.PairNode) {}
-
-func (s slowSpare) FetchSpec(_ context.Context, host, name string) (registry.Spec, error) {
-	return registry.Spec{Pair: name, Node: host, Config: s.entries[name]}, nil
 }
 
 func (s slowSpare) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
@@ -63,21 +54,22 @@ func (s slowSpare) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error
 func TestVMsThatJoinTogetherGetTheirOwnTaps(t *testing.T) {
 	r, s := openHost(t)
 	r.cfg.Spare.Bridge = "br0"
-	spare := slowSpare{entries: map[string][]byte{}, options: makeDriverOptions(t, r, s)}
+	spare := slowSpare{options: makeDriverOptions(t, r, s)}
 	spare.options.Outside = true
+	entries := map[string][]byte{}
 	for name, mac := range map[string]string{"h": "52:54:00:00:00:08", "i": "52:54:00:00:00:09"} {
 		p := describeOther(t, r, "")
 		p.Name, p.Disks, p.Network.MAC = name, nil, mac
 		p.Nodes = []config.PairNode{{Name: "b", Address: "127.0.0.1:1"}, {Name: "c", Address: "127.0.0.1:2"}}
 		var err error
-		spare.entries[name], err = config.EncodePair(p)
+		entries[name], err = config.EncodePair(p)
 		must.OK(t, err)
 	}
 	r.daemon = spare
 	var joins sync.WaitGroup
-	for name := range spare.entries {
+	for name, entry := range entries {
 		joins.Go(func() {
-			if _, err := r.joinPair("b", name); err != nil {
+			if _, err := r.takeVM(registry.Spec{Pair: name, Node: "b", Config: entry}); err != nil {
 				t.Error(err)
 			}
 		})

@@ -37,7 +37,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		return nil
 	}
 	defer r.lockStart(name)()
-	r.askHosts(ctx, r.daemon.ListDifferingPeers(r.site.Digest()), settings.Exchange{})
+	r.askHosts(ctx, r.peers.ListDiffering(r.site.Digest()), settings.Exchange{})
 	r.awaitDriver(ctx, name)
 	before, _ := r.readRecord(ctx, name) // commitSite reports a witness that fails
 	last, _ := r.prepared.Load(name)

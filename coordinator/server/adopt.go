@@ -34,7 +34,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return nil, err
 		}
-		if st, ok := s.node.PairStatus(d.Name()); ok && a.Adopted {
+		if st, ok := s.daemon.PairStatus(d.Name()); ok && a.Adopted {
 			a.Status = &st
 		}
 		return a, nil
@@ -49,7 +49,7 @@ func (s *Server) release(w http.ResponseWriter, r *http.Request) {
 		if err := s.audited(e, func(*api.AuditEntry) error { return d.Custody.Release(ctx, req) }); err != nil {
 			return nil, err
 		}
-		st, _ := s.node.PairStatus(d.Name())
+		st, _ := s.daemon.PairStatus(d.Name())
 		return st, nil
 	})
 }

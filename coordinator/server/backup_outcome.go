@@ -31,10 +31,10 @@ func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 			o.Time = time.Now()
 		}
 		d.Backups().NoteOutcome(o)
-		st, _ := s.node.PairStatus(d.Name())
+		st, _ := s.daemon.PairStatus(d.Name())
 		var wg sync.WaitGroup
 		for _, peer := range st.Peers {
-			if o.Error == "" && s.node.Connected(peer.Node) {
+			if o.Error == "" && s.peers.Connected(peer.Node) {
 				wg.Go(func() {
 					if err := s.shareOutcome(ctx, peer.Node, d.Name(), o); err != nil {
 						s.log.Info().Err(err).Str("pair", d.Name()).Str("peer", peer.Node).Msg("the other host does not know about the backup")
@@ -59,7 +59,7 @@ func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.Back
 	if err != nil {
 		return err
 	}
-	resp, err := s.toNode(node).RoundTrip(req)
+	resp, err := s.peers.API(node).RoundTrip(req)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ import (
 func (s *Server) copyLogs() {
 	copying := map[*driver.Driver]<-chan struct{}{}
 	for {
-		for _, d := range s.node.Drivers() {
+		for _, d := range s.roster.Drivers() {
 			select {
 			case <-copying[d]: // nil, and so never ready, if no copyLog runs
 				delete(copying, d)
@@ -52,7 +52,7 @@ func (s *Server) copyLogs() {
 // when the primary ends or moves, or its host is lost.
 func (s *Server) copyLog(d *driver.Driver) error {
 	from := d.LastRecord().Speaker
-	if s.node.Peer(from) == nil {
+	if s.peers.Peer(from) == nil {
 		return fmt.Errorf("host %q is not connected", from)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -66,7 +66,7 @@ func (s *Server) copyLog(d *driver.Driver) error {
 		return err
 	}
 	r.Header.Set(headerCaller, "colod")
-	resp, err := s.toNode(from).RoundTrip(r)
+	resp, err := s.peers.API(from).RoundTrip(r)
 	if err != nil {
 		return err
 	}

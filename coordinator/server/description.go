@@ -1,10 +1,6 @@
 package server
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
 	"time"
 
@@ -21,9 +17,6 @@ import (
 // description (its entry), and what a copy needs, from a host that has the VM.
 //
 // A spare is a host that the VM does not list, but that may be asked to run its secondary.
-
-// maxDescription is the most bytes that are read of another host's description.
-const maxDescription = 1 << 20
 
 // describe gives another host the description of a VM of this host. The description holds no
 // secrets.
@@ -53,28 +46,4 @@ func (s *Server) serveDemand(w http.ResponseWriter, r *http.Request, d *driver.D
 		Spec: spec, Needs: d.ReadNeeds(), CDs: guest.CDROMSizes(p), Data: preflight.MeasureData(p, s.cfg.StateDir),
 		IsPrimary: record.Speaker == s.cfg.Node, IsDeleted: pair.IsDeleted(record),
 	})
-}
-
-// Described fetches a VM's description from the host that asks for a secondary.
-func (s *Server) Described(ctx context.Context, node, pair string) (spec registry.Spec, err error) {
-	if s.node.Peer(node) == nil {
-		return spec, fmt.Errorf("host %s is not connected", node)
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+pair+"/description", nil)
-	if err != nil {
-		return spec, err
-	}
-	resp, err := s.toNode(node).RoundTrip(r)
-	if err != nil {
-		return spec, fmt.Errorf("ask host %s for the description of VM %s: %w", node, pair, err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxDescription))
-	if err == nil && resp.StatusCode == http.StatusOK {
-		err = json.Unmarshal(b, &spec)
-	}
-	if err != nil || resp.StatusCode != http.StatusOK || spec.Pair != pair {
-		return registry.Spec{}, fmt.Errorf("host %s has no description of VM %s: %s, %v", node, pair, resp.Status, err)
-	}
-	return spec, nil
 }

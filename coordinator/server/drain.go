@@ -56,7 +56,7 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 		if state = statedir.SetDrain(s.cfg.StateDir, state); state.Unsaved != "" {
 			s.log.Warn().Bool("drained", state.Drained).Str("error", state.Unsaved).Msg("this will not survive a restart of colod")
 		}
-		drivers := s.node.Drivers()
+		drivers := s.roster.Drivers()
 		// A driver whose status is not known counts as running a primary.
 		runsVM := slices.ContainsFunc(drivers, func(d *driver.Driver) bool {
 			st, known := d.Status()
@@ -84,13 +84,13 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 func (s *Server) checkDrain(ctx context.Context) error {
 	const text = "host %s cannot use the witness, which a VM needs to continue on one host: %v"
 	others := map[string]bool{}
-	for _, p := range s.node.Status().Pairs {
+	for _, p := range s.daemon.Status().Pairs {
 		if p.Role != pair.NoRole.String() {
 			others[p.Peer.Node] = true
 		}
 	}
 	if len(others) > 0 {
-		if err := s.node.CheckWitness(ctx); err != nil {
+		if err := s.daemon.CheckWitness(ctx); err != nil {
 			return fmt.Errorf(text, s.cfg.Node, err)
 		}
 	}

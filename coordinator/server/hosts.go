@@ -43,13 +43,13 @@ func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWr
 // such a name lists the host's VMs.
 func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		host, drivers := r.PathValue("host"), s.node.Drivers()
+		host, drivers := r.PathValue("host"), s.roster.Drivers()
 		from, isFromHost := r.Context().Value(fromNode{}).(string)
 		vm := r.PathValue("name")
 		if r.Method == http.MethodGet {
 			vm = cmp.Or(vm, r.URL.Query().Get("pair"))
 		}
-		if s.node.Driver(vm) == nil {
+		if s.roster.Driver(vm) == nil {
 			vm = ""
 		}
 		// isForeign reports whether the request concerns d's VM, and the sender has no part in that
@@ -63,7 +63,7 @@ func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 			refuse(w, http.StatusForbidden, fmt.Sprintf("host %s has a VM that it does not share with host %s: run the command on host %[1]s", host, from))
 		case host == s.cfg.Node:
 			here(w, r)
-		case s.node.Peer(host) == nil:
+		case s.peers.Peer(host) == nil:
 			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("no host %q answers; see colod host list", host))
 		default:
 			s.forward(w, r, host, func() bool { return true }, nil, func(err error) string { return fmt.Sprintf("host %s does not answer: %v", host, err) })
@@ -90,7 +90,7 @@ func (s *Server) serveEvacuation(verb string) http.HandlerFunc {
 // which the systemd unit colod-backup-wanted.path watches. A daemon that runs as root runs the
 // backup itself.
 func (s *Server) startBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	if !s.node.HasBackupDirectory() {
+	if s.roster.Applied().Backup.To == "" {
 		refuse(w, http.StatusConflict, "backups have no directory yet: run colod set backup.to=DIRECTORY")
 		return
 	}

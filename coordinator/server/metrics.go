@@ -24,12 +24,12 @@ func stateNames() []string {
 func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 	// EtcdExpires has the certificates of the witness, and EventsLost counts the events that could
 	// not be stored.
-	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.node.ArbiterCertificates(), EventsLost: s.kept.Lost(),
+	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.witness.CertificateEnds(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
 	snap.Parts, snap.TokenExpires = status.Supervision, s.listTokenEnds()
 	var served []api.PairStatus
 	for _, st := range status.Pairs {
-		d := s.node.Driver(st.Pair)
+		d := s.roster.Driver(st.Pair)
 		if d == nil {
 			continue
 		}
@@ -58,7 +58,7 @@ func (s *Server) points(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	pts, ok := s.series.After(name, after)
 	if !ok {
-		if s.node.Driver(name) == nil {
+		if s.roster.Driver(name) == nil {
 			s.noPair(w, r)
 			return
 		}

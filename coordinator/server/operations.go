@@ -22,12 +22,12 @@ import (
 // audited, on which the handlers of other files build.
 
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
-	reply(w, http.StatusOK, s.judgeStatus(s.node.Status()))
+	reply(w, http.StatusOK, s.judgeStatus(s.daemon.Status()))
 }
 
 // pair answers with the status of one VM.
 func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
-	st, ok := s.node.PairStatus(r.PathValue("name"))
+	st, ok := s.daemon.PairStatus(r.PathValue("name"))
 	if !ok {
 		s.noPair(w, r)
 		return
@@ -87,7 +87,7 @@ type badRequest struct{ error }
 // driver. The context ends with the request, or when the server stops. The result of do is the
 // response.
 func (s *Server) onPair(w http.ResponseWriter, r *http.Request, req any, do func(context.Context, *driver.Driver) (any, error)) {
-	d := s.node.Driver(r.PathValue("name"))
+	d := s.roster.Driver(r.PathValue("name"))
 	if d == nil {
 		s.noPair(w, r)
 		return
@@ -159,7 +159,7 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 			// ownership record yet.
 			s.awaitRoles(ctx, d.Name())
 		}
-		st, _ := s.node.PairStatus(d.Name())
+		st, _ := s.daemon.PairStatus(d.Name())
 		return st, nil
 	})
 }
@@ -183,7 +183,7 @@ func (s *Server) maintenance(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	who, all := caller(r), s.node.Drivers()
+	who, all := caller(r), s.roster.Drivers()
 	asks := make([]pair.Ask, len(all))
 	for i, d := range all {
 		var err error
@@ -206,22 +206,22 @@ func (s *Server) maintenance(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusConflict, strings.Join(failed, "; "))
 		return
 	}
-	reply(w, http.StatusOK, s.node.Status())
+	reply(w, http.StatusOK, s.daemon.Status())
 }
 
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
-	reply(w, http.StatusOK, s.node.Cluster(r.Context()))
+	reply(w, http.StatusOK, s.daemon.Cluster(r.Context()))
 }
 
 // forgetNode deletes a host that no longer runs from the witness's registry of hosts.
 func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	reg := s.node.Registry()
+	reg := s.registry
 	switch {
 	case reg == nil:
 		refuse(w, http.StatusConflict, "the witness of this host has no registry; only etcd has one")
 		return
-	case name == s.cfg.Node || s.node.Connected(name):
+	case name == s.cfg.Node || s.peers.Connected(name):
 		refuse(w, http.StatusConflict, fmt.Sprintf("host %q runs; stop colod there first, or it is registered again", name))
 		return
 	}
@@ -232,14 +232,14 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadGateway, err.Error())
 		return
 	}
-	reply(w, http.StatusOK, s.node.Cluster(r.Context()))
+	reply(w, http.StatusOK, s.daemon.Cluster(r.Context()))
 }
 
 // testNotify sends a test notification. It answers when each receiver has answered or timed out.
 func (s *Server) testNotify(w http.ResponseWriter, r *http.Request) {
 	var a api.NotifyAnswer
 	err := s.audited(api.AuditEntry{What: "notify test", Who: caller(r)}, func(*api.AuditEntry) (err error) {
-		a.Tried, err = s.node.TestNotify(r.Context())
+		a.Tried, err = s.daemon.TestNotify(r.Context())
 		return err
 	})
 	if err != nil {
@@ -252,7 +252,8 @@ func (s *Server) testNotify(w http.ResponseWriter, r *http.Request) {
 func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
 	var a api.ReloadAnswer
 	err := s.audited(api.AuditEntry{What: "reload", Who: caller(r)}, func(e *api.AuditEntry) (err error) {
-		a, err = s.node.Reload(e.Who.Name)
+		a, err = s.roster.Reload(e.Who.Name)
+		s.timeline.RecordReload(a.Changes)
 		e.Args = map[string]any{"changes": a.Changes}
 		return err
 	})
@@ -295,7 +296,7 @@ func (s *Server) stopNode(w http.ResponseWriter, r *http.Request) {
 	}
 	s.audit.Write(api.AuditEntry{What: "stop colod", Who: caller(r), Args: map[string]any{"with_guests": req.WithGuests}, Outcome: "begun"})
 	reply(w, http.StatusAccepted, struct{}{})
-	s.node.Stop(req.WithGuests)
+	s.daemon.Stop(req.WithGuests)
 }
 
 // handOver prepares this host for its shutdown: its primaries move to other hosts, or their VMs are
@@ -313,9 +314,9 @@ func (s *Server) handOver(w http.ResponseWriter, r *http.Request) {
 	}
 	e := api.AuditEntry{What: "handover", Who: caller(r), Args: map[string]any{"within": req.Within}}
 	// The handover continues if the client goes away, because the host shuts down in any case.
-	if err := s.audited(e, func(*api.AuditEntry) error { return s.node.HandOver(s.ctx, within.D()) }); err != nil {
+	if err := s.audited(e, func(*api.AuditEntry) error { return s.daemon.HandOver(s.ctx, within.D()) }); err != nil {
 		refuse(w, http.StatusConflict, err.Error())
 		return
 	}
-	reply(w, http.StatusOK, s.node.Status())
+	reply(w, http.StatusOK, s.daemon.Status())
 }

@@ -76,7 +76,7 @@ func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 // askNode sends a GET to another host, or a POST if request is not nil, and decodes the response
 // into answer. Its errors are worded for the web page.
 func (s *Server) askNode(ctx context.Context, node, path string, request, answer any) (code int, err error) {
-	if s.node.Peer(node) == nil {
+	if s.peers.Peer(node) == nil {
 		return 0, fmt.Errorf("host %s cannot be reached from host %s", node, s.cfg.Node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, overviewLimit)
@@ -84,7 +84,7 @@ func (s *Server) askNode(ctx context.Context, node, path string, request, answer
 	// Give up as soon as the host is lost, so that the page does not stall during a takeover.
 	go func() {
 		defer cancel()
-		for s.node.Connected(node) && ctx.Err() == nil && s.ctx.Err() == nil {
+		for s.peers.Connected(node) && ctx.Err() == nil && s.ctx.Err() == nil {
 			time.Sleep(lookEvery)
 		}
 	}()
@@ -99,7 +99,7 @@ func (s *Server) askNode(ctx context.Context, node, path string, request, answer
 	if err != nil {
 		return 0, err
 	}
-	resp, err := s.toNode(node).RoundTrip(r)
+	resp, err := s.peers.API(node).RoundTrip(r)
 	if err == nil {
 		defer resp.Body.Close()
 		err = json.NewDecoder(io.LimitReader(resp.Body, maxOverview)).Decode(answer)
@@ -128,8 +128,8 @@ func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
 
 // recallCluster returns a recent answer of the witness, without the hosts that were removed since.
 func (s *Server) recallCluster() api.Cluster {
-	c := s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.node.Cluster(s.ctx) })
-	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(n api.ClusterNode) bool { return n.Name != s.cfg.Node && s.node.IsCutOff(n.Name) })
+	c := s.cache.cluster.get(overviewAge, overviewWait, func() api.Cluster { return s.daemon.Cluster(s.ctx) })
+	c.Nodes = slices.DeleteFunc(slices.Clone(c.Nodes), func(n api.ClusterNode) bool { return n.Name != s.cfg.Node && s.peers.IsCutOff(n.Name) })
 	return c
 }
 
@@ -163,7 +163,7 @@ func (s *Server) fetchShare(ctx context.Context, node string) (share api.Overvie
 		err = errors.New("the answer of host " + node + " cannot be read")
 	}
 	if err != nil {
-		return api.Overview{Hosts: []api.OverviewHost{{Name: node, Up: s.node.Connected(node), Problem: err.Error()}}}
+		return api.Overview{Hosts: []api.OverviewHost{{Name: node, Up: s.peers.Connected(node), Problem: err.Error()}}}
 	}
 	return share
 }

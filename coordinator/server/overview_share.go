@@ -22,12 +22,12 @@ import (
 
 // makeShare returns the overview of this host alone.
 func (s *Server) makeShare() api.Overview {
-	st := s.node.Status()
+	st := s.daemon.Status()
 	o := s.shareStatus(&st)
 	o.Hosts[0].Storage = s.cache.storage.get(overviewAge, overviewWait, s.listStorage)
 	o.Hosts[0].Page = s.remote.describeURL(s.cfg)
 	o.Hosts[0].CertificateEnd = s.id.Expires()
-	if ends := slices.Collect(maps.Values(s.node.ArbiterCertificates())); len(ends) > 0 {
+	if ends := slices.Collect(maps.Values(s.witness.CertificateEnds())); len(ends) > 0 {
 		o.Hosts[0].WitnessCertificateEnd = slices.MinFunc(ends, time.Time.Compare)
 	}
 	if e := settings.FollowWitness(s.cfg).Arbiter.Etcd; e != nil {
@@ -36,7 +36,7 @@ func (s *Server) makeShare() api.Overview {
 	for i := range o.Guests {
 		g := &o.Guests[i]
 		g.Cost = s.series.Cost(g.Status.Pair)
-		if d := s.node.Driver(g.Status.Pair); d != nil {
+		if d := s.roster.Driver(g.Status.Pair); d != nil {
 			g.Machine = s.describeMachine(d, &g.Status)
 			if g.Cost != nil {
 				g.Cost.Memory = placement.SecondaryMemory(g.Machine.Memory)
@@ -53,7 +53,7 @@ func (s *Server) makeShare() api.Overview {
 // images.
 func (s *Server) listStorage() (all []api.FileSystem) {
 	var pairs []*config.Pair
-	for _, d := range s.node.Drivers() {
+	for _, d := range s.roster.Drivers() {
 		pairs = append(pairs, d.Config())
 	}
 	for _, f := range diskspace.List(s.cfg.StateDir, config.ListOwnImages(pairs)) {
@@ -151,7 +151,7 @@ const countedReports = 500
 // this host does not have the VM. So the page can ask every host that a VM has used, although a
 // spare may have forgotten the VM.
 func (s *Server) serveOptionalDetails(w http.ResponseWriter, q *http.Request) {
-	if _, has := s.node.PairStatus(q.PathValue("name")); !has && q.URL.Query().Get("optional") == "true" {
+	if _, has := s.daemon.PairStatus(q.PathValue("name")); !has && q.URL.Query().Get("optional") == "true" {
 		reply(w, http.StatusOK, api.GuestDetails{Node: s.cfg.Node, Causes: map[string]uint64{}})
 		return
 	}

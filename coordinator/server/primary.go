@@ -92,7 +92,7 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		// A client's request is passed on only if the primary's host is connected. Another host's
 		// request always gets the checks of atPrimary.
-		if isFromNode(r) || s.node.Peer(d.LastRecord().Speaker) != nil {
+		if isFromNode(r) || s.peers.Peer(d.LastRecord().Speaker) != nil {
 			there(w, r)
 		} else {
 			here(w, r)
@@ -100,18 +100,10 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	})
 }
 
-// toNode returns a transport that sends each request to the named host, whatever host its URL has.
-func (s *Server) toNode(name string) http.RoundTripper {
-	return &http.Transport{
-		DisableKeepAlives: true, DisableCompression: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return s.node.DialAPI(ctx, name) },
-	}
-}
-
 // whileConnected blocks until the host is no longer connected, isRight returns false, or ctx ends.
 // every is the time between two checks.
 func (s *Server) whileConnected(ctx context.Context, node string, every time.Duration, isRight func() bool) {
-	for s.node.Connected(node) && isRight() {
+	for s.peers.Connected(node) && isRight() {
 		select {
 		case <-ctx.Done():
 			return
@@ -127,7 +119,7 @@ const lookEvery = 100 * time.Millisecond
 // passOn forwards a request to the primary's host, and ends it if the primary moves. It refuses the
 // request if that host is not connected. For session, see atPrimaryFor.
 func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver, to, session string) {
-	if s.node.Peer(to) == nil {
+	if s.peers.Peer(to) == nil {
 		refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s runs on host %s, which cannot be reached from host %s", d.Name(), to, s.cfg.Node))
 		return
 	}
@@ -167,7 +159,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, to string, isRi
 			}
 			q.Out.Header.Set(headerCaller, caller(r).Name)
 		},
-		Transport:      s.toNode(to),
+		Transport:      s.peers.API(to),
 		ModifyResponse: answered,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			refuse(w, http.StatusServiceUnavailable, explain(err))
@@ -203,7 +195,7 @@ func (l debugLog) Write(b []byte) (int, error) {
 }
 
 // hostServer is the HTTP server for requests from other hosts. It has no port of its own, but gets
-// its connections from AnswerNode.
+// its connections from AnswerHost.
 type hostServer struct {
 	http  *http.Server
 	conns chan net.Conn
@@ -257,16 +249,16 @@ func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		return
 	}
-	if path := r.URL.Query().Get("path"); r.Pattern == carry.NextCDRoute && s.node.IsNextCD(d.Name(), path) {
+	if path := r.URL.Query().Get("path"); r.Pattern == carry.NextCDRoute && s.roster.IsNextCD(d.Name(), path) {
 		http.ServeFile(w, r, path)
 		return
 	}
 	carry.ServeCD(w, r, d.Config())
 }
 
-// AnswerNode takes a connection that another host has opened, and serves that host's requests on
+// AnswerHost takes a connection that another host has opened, and serves that host's requests on
 // it.
-func (s *Server) AnswerNode(conn net.Conn, node string) {
+func (s *Server) AnswerHost(conn net.Conn, node string) {
 	select {
 	case s.forHosts.conns <- nodeConn{conn, node}:
 	case <-s.forHosts.ended:
@@ -274,7 +266,7 @@ func (s *Server) AnswerNode(conn net.Conn, node string) {
 	}
 }
 
-// Accept returns the next connection from AnswerNode. With Close and Addr, it implements
+// Accept returns the next connection from AnswerHost. With Close and Addr, it implements
 // net.Listener.
 func (n *hostServer) Accept() (net.Conn, error) {
 	select {

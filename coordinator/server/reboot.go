@@ -31,7 +31,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 	}
 	who, name, killed := caller(r), d.Name(), ""
 	start, err := makeAsk(&api.OpRequest{Grace: req.Grace}, pair.OpStart, d.Config(), who)
-	switch err = cmp.Or(err, s.node.CheckRestart(s.ctx, name)); {
+	switch err = cmp.Or(err, s.roster.CheckRestart(s.ctx, name)); {
 	case err != nil:
 	case !req.Orderly && d.LastRecord().Ended:
 		err = s.startVM(s.ctx, d, start, &req, who)
@@ -41,7 +41,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 			x.Why = restart.Reboot
 		}
 		err = s.audited(api.AuditEntry{Pair: name, What: "restart", Who: who, Args: map[string]any{"orderly": req.Orderly}}, func(*api.AuditEntry) (err error) {
-			killed, err = s.restartVM(r.Context(), cmp.Or(s.node.Driver(name), d), x, who)
+			killed, err = s.restartVM(r.Context(), cmp.Or(s.roster.Driver(name), d), x, who)
 			return err
 		})
 	}
@@ -53,7 +53,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", verb, name, err))
 		return
 	}
-	st, _ := s.node.PairStatus(name)
+	st, _ := s.daemon.PairStatus(name)
 	st.Killed = killed
 	reply(w, http.StatusOK, st)
 }
@@ -79,7 +79,7 @@ func checkShutdown(m *pair.Machine, name string, isReboot bool) error {
 // If the VM did not shut itself down and was powered off, killed says why.
 func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish, who api.AuditWho) (killed string, err error) {
 	name, ops := d.Name(), s.findOperations(d.Name())
-	st, _ := s.node.PairStatus(name)
+	st, _ := s.daemon.PairStatus(name)
 	x.Changes = len(st.Pending) > 0
 	ops.asker.Store(&who)
 	defer ops.asker.Store(nil)
@@ -89,7 +89,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 		return "", err
 	}
 	for lastSeenUp := time.Now(); ; time.Sleep(lookEvery / 5) {
-		d = cmp.Or(s.node.Driver(name), d) // new settings may have replaced the driver
+		d = cmp.Or(s.roster.Driver(name), d) // new settings may have replaced the driver
 		progress, record := d.ReadWish(), d.LastRecord()
 		switch attempt := ops.attempt.Load(); {
 		case s.ctx.Err() != nil || ctx.Err() != nil:
@@ -147,7 +147,7 @@ func (a *startAttempt) isRunning() bool {
 // wish is due. Applying the settings may replace that driver. So the end of ctx ends only the wait,
 // and the next driver's call joins the running attempt.
 func StartWished(ctx context.Context, s *Server, name string) error {
-	o, d := s.findOperations(name), s.node.Driver(name)
+	o, d := s.findOperations(name), s.roster.Driver(name)
 	if d == nil {
 		return errors.New("the VM's settings are being changed")
 	}

@@ -66,10 +66,10 @@ func (s *Server) addRelay(pattern string, here http.HandlerFunc) http.HandlerFun
 
 // hasVM reports whether this host has an entry of the VM, with or without a driver.
 func (s *Server) hasVM(name string) bool {
-	if s.node.Driver(name) != nil {
+	if s.roster.Driver(name) != nil {
 		return true
 	}
-	_, hasEntry := s.node.PairStatus(name)
+	_, hasEntry := s.daemon.PairStatus(name)
 	return hasEntry
 }
 
@@ -81,7 +81,7 @@ func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
 	switch {
 	case !isElsewhere:
 		return ""
-	case op == pair.OpFailover && record.Standby != "" && !s.node.Connected(record.Speaker):
+	case op == pair.OpFailover && record.Standby != "" && !s.peers.Connected(record.Speaker):
 		// In maintenance, the secondary does not take over until it gets this request.
 		return record.Standby
 	case op == pair.OpCheckpoint, op == pair.OpFailover:
@@ -93,7 +93,7 @@ func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
 // findRecordOfOthers returns the ownership record of a request's VM. It reports whether only other
 // hosts run that VM, and the request may be relayed to them.
 func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
-	d := s.node.Driver(r.PathValue("name"))
+	d := s.roster.Driver(r.PathValue("name"))
 	if d == nil || findRelay(r) != "" || d.Role() != pair.NoRole {
 		return arbiter.Record{}, false
 	}
@@ -187,7 +187,7 @@ func chooseHost(shares []api.Overview, name string) (best string) {
 
 // isOnLostHost reports whether the witness lists the VM on a host that is not connected.
 func (s *Server) isOnLostHost(name string) bool {
-	isLost := func(v registry.View) bool { return v.Node != s.cfg.Node && !s.node.Connected(v.Node) }
+	isLost := func(v registry.View) bool { return v.Node != s.cfg.Node && !s.peers.Connected(v.Node) }
 	return slices.ContainsFunc(s.recallCluster().Pairs, func(p registry.Pair) bool {
 		return p.Name == name && slices.ContainsFunc(p.Views, isLost)
 	})

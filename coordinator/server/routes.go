@@ -70,7 +70,7 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /v1/pairs/{name}/series", s.points)
 	mux.HandleFunc("GET /v1/pairs/{name}/checkpoints", s.ofPair(s.checkpoints))
 	mux.HandleFunc("GET /v1/pairs/{name}/crashes/{id}/{file}", s.ofPair(s.crashFile))
-	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(func() metrics.Snapshot { return s.snapshot(s.judgeStatus(s.node.Status())) }, stateNames())).ServeHTTP)
+	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(func() metrics.Snapshot { return s.snapshot(s.judgeStatus(s.daemon.Status())) }, stateNames())).ServeHTTP)
 	web.Routes(mux.HandleFunc)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, api.FormatUnknownRoute(r.Method, r.URL.Path))
@@ -108,7 +108,7 @@ func reply(w http.ResponseWriter, code int, v any) {
 // refuses the request if this host has no such driver.
 func (s *Server) ofPair(here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if d := s.node.Driver(r.PathValue("name")); d != nil {
+		if d := s.roster.Driver(r.PathValue("name")); d != nil {
 			here(w, r, d)
 			return
 		}
@@ -118,11 +118,11 @@ func (s *Server) ofPair(here func(http.ResponseWriter, *http.Request, *driver.Dr
 
 // noPair refuses a request about a VM for which this host has no driver.
 func (s *Server) noPair(w http.ResponseWriter, r *http.Request) {
-	if st, ok := s.node.PairStatus(r.PathValue("name")); ok { // the VM is known, but not served
+	if st, ok := s.daemon.PairStatus(r.PathValue("name")); ok { // the VM is known, but not served
 		refuse(w, http.StatusConflict, st.Reason)
 		return
 	}
-	refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no VM %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.node.PairNames())))
+	refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no VM %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.roster.PairNames())))
 }
 
 // body decodes a request's JSON into v, and refuses unknown fields. An empty body counts as {}.

@@ -7,14 +7,11 @@
 // (newHostServer). A request gets to another host in one of three ways. If only the primary's host
 // can answer, it is passed on to that host (primary.go). If this host does not have the VM, it is
 // relayed to a host that has (relay.go). If its path names a host, it goes there (hosts.go).
-//
-// In names and routes, a node is a host, a pair or a guest is a VM, and the speaker is the primary.
 package server
 
 import (
 	"context"
 	"errors"
-	"net"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -24,13 +21,15 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
-	"colod/coordinator/driver"
 	"colod/coordinator/driver/supervise"
 	"colod/coordinator/health/alerts"
 	"colod/coordinator/health/audit"
 	"colod/coordinator/health/events"
 	"colod/coordinator/health/metrics"
+	"colod/coordinator/peer"
+	"colod/coordinator/roster"
 	"colod/coordinator/server/web"
+	"colod/coordinator/site/witnessmove"
 	"colod/coordinator/trial"
 	"colod/coordinator/witness/registry"
 	"colod/internal/certs"
@@ -38,51 +37,29 @@ import (
 	"colod/internal/util/history"
 )
 
-// servedNode is what the server needs from the rest of the daemon. coordinator.Node provides it.
-type servedNode interface {
-	witnessNode
-	siteNode
+// Daemon has what concerns the whole host, and so needs several of its parts.
+type Daemon interface {
 	Status() api.NodeStatus
-	Cluster(context.Context) api.Cluster
-	Stop(withGuests bool)
-	HandOver(ctx context.Context, within time.Duration) error
 	PairStatus(name string) (api.PairStatus, bool)
-	Drivers() []*driver.Driver
-	Driver(pair string) *driver.Driver
-	PairNames() []string
-	Connected(node string) bool
-	// IsCutOff reports whether this host or the named one was removed from the site.
-	IsCutOff(node string) bool
-	Registry() registry.Registry
-	// ArbiterCertificates returns when the certificate of each member of the witness expires, by
-	// the member's address.
-	ArbiterCertificates() map[string]time.Time
-	// Peer returns what a connected host has announced about itself. It is nil if the host is not
-	// connected, or has announced nothing yet.
-	Peer(node string) *registry.Node
-	// DialAPI opens a connection to the API that another host serves for hosts.
-	DialAPI(ctx context.Context, node string) (net.Conn, error)
+	Cluster(context.Context) api.Cluster
+	Stop(withVMs bool)
+	HandOver(ctx context.Context, within time.Duration) error
 	TestNotify(context.Context) ([]api.NotifyTry, error)
-	Reload(by string) (api.ReloadAnswer, error)
-	Trial() *trial.Node
-	Timeline() *events.Book
 	// CheckWitness returns why the witness would not accept a takeover by this host now.
 	CheckWitness(context.Context) error
-	// CheckRestart refuses to shut down a VM that would not start again with its pending settings.
-	CheckRestart(ctx context.Context, pair string) error
-	// RecoverStart returns the driver with the last working settings that has replaced d, or nil.
-	RecoverStart(ctx context.Context, d *driver.Driver) *driver.Driver
-	// IsNextCD reports whether path is a CD image that the VM gets at its next start.
-	IsNextCD(pair, path string) bool
-	// ListUncarried returns why this host could not run a copy of a VM, by the VM's name.
-	ListUncarried() map[string]string
-	// HasBackupDirectory reports whether backup.to is set.
-	HasBackupDirectory() bool
+	AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error)
+	AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error)
 }
 
 // Options are the parts of the daemon that a server uses.
 type Options struct {
-	Node        servedNode
+	Daemon      Daemon
+	Roster      *roster.Roster
+	Peers       *peer.Set
+	Timeline    *events.Shared
+	Trial       *trial.Node
+	Witness     roster.Witness
+	Registry    registry.Registry // nil if this kind of witness has none
 	Config      *config.Config
 	Version     string
 	Program     string    // colod's executable; if it is "", the server runs no commands
@@ -97,7 +74,14 @@ type Options struct {
 // host's events and the records of checkpoints, and samples the metrics for the charts of the last
 // minutes.
 type Server struct {
-	node    servedNode
+	daemon   Daemon
+	roster   *roster.Roster
+	peers    *peer.Set
+	timeline *events.Shared
+	trial    *trial.Node
+	witness  roster.Witness
+	registry registry.Registry // nil if this kind of witness has none
+
 	cfg     *config.Config
 	version string
 	program string
@@ -140,7 +124,8 @@ const sampleEvery = time.Second
 // New returns a server that listens nowhere, and stores nothing on disk. The daemon uses [Open].
 func New(o Options) *Server {
 	s := &Server{
-		node: o.Node, cfg: o.Config, version: o.Version, program: o.Program, since: o.Since, id: o.Identity, audit: o.Audit, sup: o.Supervision, log: o.Log,
+		daemon: o.Daemon, roster: o.Roster, peers: o.Peers, timeline: o.Timeline, trial: o.Trial, witness: o.Witness, registry: o.Registry,
+		cfg: o.Config, version: o.Version, program: o.Program, since: o.Since, id: o.Identity, audit: o.Audit, sup: o.Supervision, log: o.Log,
 		hub: newHub(), series: metrics.NewSeries(), quit: make(chan struct{}),
 		tokens: web.NewTokens(o.Config.API.Tokens, siteTokensFile(o.Config)),
 	}
@@ -173,6 +158,7 @@ func Open(o Options) (*Server, error) {
 	s.routes = s.Routes()
 	s.local.http.Handler = web.Local(s.routes)
 	s.page, s.remote = s.openPage(), s.openRemote(s.routes)
+	s.roster.WatchListen(s.SetListen)
 	return s, nil
 }
 
@@ -185,12 +171,12 @@ func (s *Server) Serve() {
 	s.wg.Go(func() {
 		var past alerts.Evaluator
 		for {
-			snap := s.snapshot(s.node.Status())
+			snap := s.snapshot(s.daemon.Status())
 			trends := past.FindTrends(time.Now(), &snap)
 			s.trends.Store(&trends)
 			s.series.Add(time.Now(), &snap)
 			s.latest.Store(&snap)
-			s.ckpts.keep(s.node.Drivers())
+			s.ckpts.keep(s.roster.Drivers())
 			select {
 			case <-s.quit:
 				return
@@ -239,7 +225,7 @@ func (s *Server) Stop() error {
 		if s.remote != nil {
 			s.remote.close()
 		}
-		s.ckpts.keep(s.node.Drivers())
+		s.ckpts.keep(s.roster.Drivers())
 	})
 	return err
 }

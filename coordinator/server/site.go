@@ -1,10 +1,9 @@
 package server
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -15,20 +14,11 @@ import (
 )
 
 // The site's description holds the settings that all hosts share (docs/dev/site.md). This file has
-// the routes by which clients read and change it, and both ends of its exchange between hosts.
-// Package roster makes the changes.
-
-// siteNode is what the server needs from the daemon for the site's description.
-type siteNode interface {
-	Site(context.Context) api.Site
-	ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error)
-	ExchangeSite(settings.Exchange) (settings.Exchanged, error)
-	// PrepareStart applies the pending settings of a VM that is off. That may replace its driver.
-	PrepareStart(ctx context.Context, pair, by string) error
-}
+// the routes by which clients read and change it, and the route by which another host exchanges it.
+// Package roster makes the changes, and asks the other hosts.
 
 func (s *Server) site(w http.ResponseWriter, r *http.Request) {
-	reply(w, http.StatusOK, s.node.Site(r.Context()))
+	reply(w, http.StatusOK, s.roster.Site(r.Context()))
 }
 
 // changeSite changes settings, or adds or removes a VM or a host, as the request's fields say.
@@ -58,10 +48,15 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		if q.RemoveHost != "" {
 			e.What, e.Args = "remove host", map[string]any{"node": q.RemoveHost, "check": q.Check, "force": q.Force}
 		}
-		if answer, err = s.node.ChangeSite(r.Context(), &q, who.Name, atSocket); err == nil && e.What == "set" {
+		if answer, err = s.roster.ChangeSite(r.Context(), &q, who.Name, atSocket); err != nil {
+			return err
+		}
+		answer.Changed = listChanged(&q, answer)
+		s.timeline.RecordChange(q.Pair, answer.Changed)
+		if e.What == "set" {
 			e.Args = map[string]any{"changed": answer.Changed}
 		}
-		return err
+		return nil
 	})
 	switch {
 	case errors.As(err, new(settings.Refusal)):
@@ -73,41 +68,30 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// exchangeSite answers the ExchangeSite of another host.
+// listChanged returns the settings that a request has changed. A disk or card whose addition was
+// still pending leaves no setting that the roster could list, so its removal is listed here.
+func listChanged(q *api.SiteChange, answer *api.SiteAnswer) []api.Setting {
+	switch {
+	case len(answer.Changed) > 0:
+	case q.RemoveDisk != nil:
+		return []api.Setting{{Pair: q.Pair, Key: fmt.Sprintf("disks[%d]", *q.RemoveDisk), Value: "(removed)"}}
+	case q.RemoveCard != nil:
+		return []api.Setting{{Pair: q.Pair, Key: fmt.Sprintf("networks[%d]", *q.RemoveCard), Value: "(removed)"}}
+	}
+	return answer.Changed
+}
+
+// exchangeSite answers another host that sends its description of the site.
 func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
 	var q settings.Exchange
 	if err := json.NewDecoder(io.LimitReader(r.Body, 2*settings.MaxSize)).Decode(&q); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	answer, err := s.node.ExchangeSite(q)
+	answer, err := s.roster.ExchangeSite(q)
 	if err != nil {
 		refuse(w, http.StatusInternalServerError, err.Error())
 		return
 	}
 	reply(w, http.StatusOK, answer)
-}
-
-// ExchangeSite sends the site's description to another host, and returns that host's answer.
-func (s *Server) ExchangeSite(ctx context.Context, node string, q settings.Exchange) (answer settings.Exchanged, err error) {
-	text, err := json.Marshal(q)
-	if err != nil {
-		return answer, err
-	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/site/exchange", bytes.NewReader(text))
-	if err != nil {
-		return answer, err
-	}
-	resp, err := s.toNode(node).RoundTrip(r)
-	if err != nil {
-		return answer, err
-	}
-	defer resp.Body.Close()
-	dec := json.NewDecoder(io.LimitReader(resp.Body, settings.MaxSize))
-	if resp.StatusCode != http.StatusOK {
-		refusal := api.Error{Error: resp.Status}
-		_ = dec.Decode(&refusal) // the status is enough
-		return answer, errors.New(refusal.Error)
-	}
-	return answer, dec.Decode(&answer)
 }

@@ -14,10 +14,10 @@ import (
 // that worked.
 func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {
 	start := func() (wasAttempted bool, err error) {
-		if err := s.node.PrepareStart(ctx, d.Name(), who.Name); err != nil {
+		if err := s.roster.PrepareStart(ctx, d.Name(), who.Name); err != nil {
 			return false, err
 		}
-		d = cmp.Or(s.node.Driver(d.Name()), d)
+		d = cmp.Or(s.roster.Driver(d.Name()), d)
 		return true, s.carryOut(ctx, d, a, req, who)
 	}
 	wasAttempted, err := start()
@@ -30,7 +30,7 @@ func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req 
 		return err
 	}
 	if err != nil && ctx.Err() == nil {
-		if d = s.node.RecoverStart(ctx, d); d != nil {
+		if d = s.roster.RecoverStart(ctx, d); d != nil {
 			return s.carryOut(ctx, d, a, req, who)
 		}
 	}

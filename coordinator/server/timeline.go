@@ -15,7 +15,7 @@ import (
 // entries, to merge them with its own.
 func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 	if isFromNode(r) {
-		reply(w, http.StatusOK, s.node.Timeline().All())
+		reply(w, http.StatusOK, s.timeline.All())
 		return
 	}
 	q, err := parseEventQuery(r, time.Now())
@@ -23,7 +23,7 @@ func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	list := s.node.Timeline().Select(q.Pair, q.Since)
+	list := s.timeline.Select(q.Pair, q.Since)
 	if text := r.URL.Query().Get("limit"); text != "" {
 		limit, err := strconv.Atoi(text)
 		if err != nil || limit < 1 {
@@ -42,7 +42,7 @@ func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
 // recordFact adds a fact about this host to the timeline.
 func (s *Server) recordFact(f timeline.Fact) {
 	f.Host = s.cfg.Node
-	s.node.Timeline().Record(time.Now(), f)
+	s.timeline.Record(time.Now(), f)
 }
 
 // noteRoute is the route of noteBackup. It is never relayed, because the timeline's entry must name
@@ -57,7 +57,7 @@ func (s *Server) noteBackup(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, err.Error())
 		return
 	}
-	if s.node.Driver(name) == nil && s.findHostOf(r.Context(), name) == "" {
+	if s.roster.Driver(name) == nil && s.findHostOf(r.Context(), name) == "" {
 		s.noPair(w, r)
 		return
 	}

@@ -27,7 +27,7 @@ func (s *Server) beginTrial(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.onTrial(w, r, "trial", func(ctx context.Context) (any, error) {
-		t, err := s.node.Trial().Begin(ctx, req, in)
+		t, err := s.trial.Begin(ctx, req, in)
 		if err != nil {
 			// Read the rest of the body, because a client that is still sending does not see the
 			// response.
@@ -43,16 +43,16 @@ func (s *Server) lookAtTrial(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	s.onTrial(w, r, "", func(ctx context.Context) (any, error) { return s.node.Trial().Look(ctx, req) })
+	s.onTrial(w, r, "", func(ctx context.Context) (any, error) { return s.trial.Look(ctx, req) })
 }
 
 func (s *Server) killTrial(w http.ResponseWriter, r *http.Request) {
-	s.onTrial(w, r, "trial kill", func(ctx context.Context) (any, error) { return struct{}{}, s.node.Trial().Kill(ctx) })
+	s.onTrial(w, r, "trial kill", func(ctx context.Context) (any, error) { return struct{}{}, s.trial.Kill(ctx) })
 }
 
 func (s *Server) endTrial(w http.ResponseWriter, r *http.Request) {
 	// The removal of the trial's VM continues if the client goes away.
-	s.onTrial(w, r, "trial end", func(context.Context) (any, error) { return struct{}{}, s.node.Trial().End(s.ctx) })
+	s.onTrial(w, r, "trial end", func(context.Context) (any, error) { return struct{}{}, s.trial.End(s.ctx) })
 }
 
 // onTrial answers with the result of do. It writes an entry named what into the audit log, unless

@@ -58,7 +58,7 @@ func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 		}
 		name := cmp.Or(r.PathValue("name"), change.Pair)
 		isHeldBySender := isFromNode(r) && r.Header.Get(headerTurn) != ""
-		if !isHeldBySender && !change.Remove && s.node.Driver(name) != nil {
+		if !isHeldBySender && !change.Remove && s.roster.Driver(name) != nil {
 			ctx, cancel := context.WithCancel(r.Context())
 			defer cancel()
 			defer context.AfterFunc(s.ctx, cancel)()
@@ -77,7 +77,7 @@ func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 // takes the turn on the new host instead.
 func (s *Server) takeTurn(ctx context.Context, name string) (release func()) {
 	findPrimary := func() (d *driver.Driver, host string) {
-		if d = s.node.Driver(name); d != nil {
+		if d = s.roster.Driver(name); d != nil {
 			host = d.LastRecord().Speaker
 		}
 		return d, cmp.Or(host, s.cfg.Node)
@@ -108,7 +108,7 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 		case <-ctx.Done():
 			return func() {}
 		case <-time.After(lookEvery):
-			if d := s.node.Driver(name); d != nil {
+			if d := s.roster.Driver(name); d != nil {
 				// A restart that keeps failing may hold the turn. This request may fix the cause,
 				// so it proceeds without the turn.
 				if p := d.ReadWish(); p.Failure != "" && p.Phase == restart.Due {
@@ -119,7 +119,7 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 	}
 	for ; ctx.Err() == nil; time.Sleep(lookEvery) {
 		busy := o.attempt.Load().isRunning()
-		if d := s.node.Driver(name); d != nil && !busy {
+		if d := s.roster.Driver(name); d != nil && !busy {
 			busy = isRestarting(d.ReadWish())
 		}
 		if !busy {
@@ -150,7 +150,7 @@ func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host stri
 	defer watch.Wait()
 	defer stopWatch()
 	if r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+d.Name()+"/turn", nil); err == nil {
-		if answer, err := s.toNode(host).RoundTrip(r); err == nil {
+		if answer, err := s.peers.API(host).RoundTrip(r); err == nil {
 			return func() { cancel(); answer.Body.Close() }
 		}
 	}
@@ -166,7 +166,7 @@ func (s *Server) lendTurn(w http.ResponseWriter, r *http.Request, d *driver.Driv
 		return
 	}
 	defer s.takeLocalTurn(r.Context(), d.Name())()
-	for _ = http.NewResponseController(w).Flush(); r.Context().Err() == nil && s.node.Connected(from); {
+	for _ = http.NewResponseController(w).Flush(); r.Context().Err() == nil && s.peers.Connected(from); {
 		time.Sleep(lookEvery / 5)
 	}
 }

@@ -31,12 +31,12 @@ func (s *Server) shareStatus(st *api.NodeStatus) api.Overview {
 	if state, _ := statedir.ReadDrain(s.cfg.StateDir); state.Drained {
 		health.MarkDrained(&share.Hosts[0])
 	}
-	health.MarkUncarried(&share.Hosts[0], s.node.ListUncarried())
+	health.MarkUncarried(&share.Hosts[0], s.roster.ListUncarried())
 	return share
 }
 
 // Judge returns the status of this host with the verdicts of its VMs.
-func (s *Server) Judge() api.NodeStatus { return s.judgeStatus(s.node.Status()) }
+func (s *Server) Judge() api.NodeStatus { return s.judgeStatus(s.daemon.Status()) }
 
 // judgeStatus adds each VM's verdict to a status of this host.
 func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
@@ -61,7 +61,7 @@ func (s *Server) recallShare(node string) api.Overview {
 		api.Overview
 		at time.Time
 	}
-	isUp := s.node.Connected(node)
+	isUp := s.peers.Connected(node)
 	if isUp {
 		c, _ := s.cache.shares.LoadOrStore(node, new(cached[dated]))
 		share := c.(*cached[dated]).getWithin(shareAge, shareAge, shareWait, func() dated { return dated{s.fetchShare(s.ctx, node), time.Now()} })

@@ -77,7 +77,7 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 // beginWithin.
 func (s *Server) awaitRoles(ctx context.Context, vm string) {
 	for end := time.Now().Add(beginWithin); ctx.Err() == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if d := s.node.Driver(vm); d == nil || s.explainBusy(d, nil) == "" {
+		if d := s.roster.Driver(vm); d == nil || s.explainBusy(d, nil) == "" {
 			return
 		}
 	}

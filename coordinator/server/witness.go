@@ -23,12 +23,6 @@ const maxWitnessReport = 16 << 20
 // acceptLimit is the timeout for a change of the witness.
 const acceptLimit = time.Minute
 
-// witnessNode is what the server needs from the daemon for a change of the witness.
-type witnessNode interface {
-	AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error)
-	AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error)
-}
-
 func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 	var req api.WitnessRequest
 	if err := body(r, &req); err != nil {
@@ -52,7 +46,7 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 			former, err = witness.Relocate(ctx, witnessSite{s, e.Who}, s.cfg.Node, req.Endpoint)
 		}
 		if err == nil {
-			a, err = s.node.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
+			a, err = s.daemon.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
 		}
 		if err != nil && former != "" {
 			err = fmt.Errorf("%w. Hosts that have reached %s now look for the witness there. To go back: colod witness accept --endpoint %s", err, req.Endpoint, former)
@@ -80,7 +74,7 @@ func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
 	}
 	var report witness.Report
 	answer := func(*api.AuditEntry) (err error) {
-		report, err = s.node.AnswerWitness(r.Context(), move)
+		report, err = s.daemon.AnswerWitness(r.Context(), move)
 		return err
 	}
 	var err error
@@ -107,10 +101,10 @@ type witnessSite struct {
 // only asks for the report.
 func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) (report witness.Report, err error) {
 	s := ws.s
-	switch peer := s.node.Peer(node); {
+	switch peer := s.peers.Peer(node); {
 	case node == s.cfg.Node:
-		return s.node.AnswerWitness(ctx, move)
-	case peer == nil && s.node.Connected(node):
+		return s.daemon.AnswerWitness(ctx, move)
+	case peer == nil && s.peers.Connected(node):
 		return report, errors.New("it has only just connected; try again")
 	case peer == nil:
 		return report, witness.ErrAbsent
@@ -121,7 +115,7 @@ func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) 
 		return report, err
 	}
 	r.Header.Set(headerCaller, ws.who.Name)
-	resp, err := s.toNode(node).RoundTrip(r)
+	resp, err := s.peers.API(node).RoundTrip(r)
 	if err != nil {
 		return report, fmt.Errorf("%w; when it answers, run again: colod witness accept", err)
 	}

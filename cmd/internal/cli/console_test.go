@@ -51,7 +51,7 @@ func startSite(t *testing.T, site *platformtest.Site) *consoleSite {
 
 func (s *consoleSite) start(name string) {
 	cfg := s.Config(name)
-	n, err := coordinator.NewNode(coordinator.Options{Config: cfg, Version: "test", Program: s.program, Platform: platformtest.NewPlatform(cfg, s.Hosts), Log: zerolog.Nop()})
+	n, err := coordinator.NewDaemon(coordinator.Options{Config: cfg, Version: "test", Program: s.program, Platform: platformtest.NewPlatform(cfg, s.Hosts), Log: zerolog.Nop()})
 	must.OK(s.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -29,7 +29,7 @@ func TestBundleHasNoSecrets(t *testing.T) {
 	s := &consoleSite{Site: site, t: t, socket: map[string]string{}, stop: map[string]func(){}}
 	cfg := site.Config("a")
 	platform := platformtest.NewPlatform(cfg, site.Hosts)
-	node, err := coordinator.NewNode(coordinator.Options{Config: cfg, Version: "test", Platform: platform, Log: zerolog.Nop()})
+	node, err := coordinator.NewDaemon(coordinator.Options{Config: cfg, Version: "test", Platform: platform, Log: zerolog.Nop()})
 	must.OK(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"colod/coordinator"
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/host"
+	"colod/coordinator/host/systemd"
 	"colod/coordinator/pair"
 	"colod/coordinator/site"
 	"colod/internal/util/termsafe"
@@ -69,11 +69,11 @@ func (c hostCommands) handover(ctx context.Context, within time.Duration) error 
 
 // handoverAtShutdown is what the service runs when it is stopped, for whatever reason.
 func (c hostCommands) handoverAtShutdown(ctx context.Context, path string) error {
-	if !coordinator.HostEnds(ctx) {
+	if !systemd.HostEnds(ctx) {
 		fmt.Fprintln(c.out, "this host is not being shut down: VMs stay where they are")
 		return nil
 	}
-	within, err := coordinator.StopTime(ctx, handoverUnit)
+	within, err := systemd.StopTime(ctx, handoverUnit)
 	if err != nil || within <= 0 {
 		within = time.Minute
 		fmt.Fprintf(c.err, "colod: the time that %s has is not known, and %s is assumed: %s\n", handoverUnit, within, termsafe.Line(fmt.Sprint(err)))

@@ -15,6 +15,7 @@ import (
 	"colod/coordinator"
 	"colod/coordinator/config"
 	"colod/coordinator/host"
+	"colod/coordinator/host/systemd"
 	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )
@@ -51,14 +52,14 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 			if err != nil {
 				return fmt.Errorf("find this program: %w", err)
 			}
-			n, err := coordinator.NewNode(coordinator.Options{
-				Config: cfg, Version: c.buildVersion(), Log: log, WithGuests: withGuests, Notify: coordinator.SystemdNotify,
-				HostEnds: coordinator.HostEnds, Heartbeats: []string{self, heartbeatProcess}, Program: self,
+			d, err := coordinator.NewDaemon(coordinator.Options{
+				Config: cfg, Version: c.buildVersion(), Log: log, WithGuests: withGuests, Notify: systemd.Notify,
+				HostEnds: systemd.HostEnds, Heartbeats: []string{self, heartbeatProcess}, Program: self,
 			})
 			if err != nil {
 				return err
 			}
-			return n.Run(cmd.Context())
+			return d.Run(cmd.Context())
 		},
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", defaultConfig, "configuration file")

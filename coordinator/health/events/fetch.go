@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"time"
 
@@ -17,16 +16,15 @@ const (
 	maxAnswer  = 8 * maxEntries * maxText // JSON may need six bytes for one
 )
 
-// FetchEntries gets all entries of another host, over a connection to its API for hosts.
-func FetchEntries(ctx context.Context, dial func(context.Context) (net.Conn, error)) (list timeline.List, err error) {
+// fetchEntries gets all entries of another host from its API for hosts.
+func fetchEntries(ctx context.Context, host http.RoundTripper) (list timeline.List, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod"+timeline.Route, nil)
 	if err != nil {
 		return list, err
 	}
-	transport := http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(ctx) }}
-	resp, err := transport.RoundTrip(r)
+	resp, err := host.RoundTrip(r)
 	if err != nil {
 		return list, err
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -41,9 +40,6 @@ func ServeCD(w http.ResponseWriter, r *http.Request, p *config.Pair) {
 	http.ServeFile(w, r, p.CDROMs[i])
 }
 
-// Dial connects to the API of the primary's host.
-type Dial func(context.Context) (net.Conn, error)
-
 // CDFetcher fetches the missing images of one VM. The zero value is ready to use.
 type CDFetcher struct {
 	mu     sync.Mutex
@@ -52,10 +48,10 @@ type CDFetcher struct {
 }
 
 // Begin returns the job that fetches the missing images, and a sentence for the status. sizes are
-// the images' sizes on the primary's host. The job is nil if one is running already, or if nothing
-// is missing. isUnderWay says that an image is missing, and that the last attempt to fetch it has
-// not failed.
-func (f *CDFetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(context.Context) error, status string, isUnderWay bool) {
+// the images' sizes on the primary's host, and host sends requests to that host. The job is nil if
+// one is running already, or if nothing is missing. isUnderWay says that an image is missing, and
+// that the last attempt to fetch it has not failed.
+func (f *CDFetcher) Begin(p *config.Pair, sizes []int64, host http.RoundTripper) (job func(context.Context) error, status string, isUnderWay bool) {
 	var missing []int
 	for i, path := range p.CDROMs {
 		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) && len(sizes) == len(p.CDROMs) && sizes[i] > 0 {
@@ -77,7 +73,7 @@ func (f *CDFetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(co
 	f.busy = true
 	return func(ctx context.Context) (err error) {
 		for _, i := range missing {
-			if err = fetch(ctx, dial, fmt.Sprintf("http://colod/v1/pairs/%s/cdroms/%d", p.Name, i), p.CDROMs[i], sizes[i], new(progress)); err != nil {
+			if err = fetch(ctx, host, fmt.Sprintf("http://colod/v1/pairs/%s/cdroms/%d", p.Name, i), p.CDROMs[i], sizes[i], new(progress)); err != nil {
 				break
 			}
 		}
@@ -90,13 +86,12 @@ func (f *CDFetcher) Begin(p *config.Pair, sizes []int64, dial Dial) (job func(co
 
 // fetch downloads url to path. The file appears complete or not at all, and never replaces another
 // file. A size of 0 accepts any size.
-func fetch(ctx context.Context, dial Dial, url, path string, size int64, count *progress) error {
+func fetch(ctx context.Context, host http.RoundTripper, url, path string, size int64, count *progress) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }}
-	answer, err := transport.RoundTrip(request)
+	answer, err := host.RoundTrip(request)
 	if err != nil {
 		return err
 	}

@@ -26,9 +26,9 @@ func TestCopyIsSynced(t *testing.T) {
 
 		path := filepath.Join(dir, "cd.iso")
 		exists := func() bool { _, err := os.Stat(path); return err == nil }
-		dial := func(context.Context) (net.Conn, error) { return net.Dial("unix", sock) }
+		host := &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", sock) }}
 		copyCD := func() error {
-			return fetch(t.Context(), dial, "http://colod/", path, int64(len(content)), new(progress))
+			return fetch(t.Context(), host, "http://colod/", path, int64(len(content)), new(progress))
 		}
 		if err := w.Fail(dir+"/*", copyCD); err == nil || exists() {
 			t.Fatalf("the copy cannot be synced, and exists: %v; %v", exists(), err)

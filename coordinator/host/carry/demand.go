@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 
@@ -36,14 +35,13 @@ type Demand struct {
 	IsDeleted bool `json:"is_deleted"`
 }
 
-// FetchDemand asks the host that dial connects to for the Demand of a VM.
-func FetchDemand(ctx context.Context, dial func(context.Context) (net.Conn, error), vm string) (*Demand, error) {
+// FetchDemand asks another host for the Demand of a VM.
+func FetchDemand(ctx context.Context, host http.RoundTripper, vm string) (*Demand, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+url.PathEscape(vm)+"/demand", nil)
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }}
-	answer, err := transport.RoundTrip(request)
+	answer, err := host.RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}

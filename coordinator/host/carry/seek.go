@@ -6,6 +6,7 @@ package carry
 import (
 	"context"
 	"errors"
+	"net/http"
 	"net/url"
 	"sync"
 	"sync/atomic"
@@ -43,7 +44,7 @@ type CDSeeker struct {
 
 // Seek begins to fetch an image unless that is under way. It returns the progress, or the error of
 // a search that has failed within retryAfter.
-func (s *CDSeeker) Seek(ctx context.Context, vm, path string, hosts []Dial) (percent int64, err error) {
+func (s *CDSeeker) Seek(ctx context.Context, vm, path string, hosts []http.RoundTripper) (percent int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if last := s.searches[path]; last != nil && (last.endedAt.IsZero() || time.Since(last.endedAt) < retryAfter) {

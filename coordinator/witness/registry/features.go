@@ -64,7 +64,7 @@ func Features() []string {
 const agentPort = "agent-port-1"
 
 // LacksAgentPort reports whether the host that n describes is known to lack that feature. The file
-// coordinator/node_agent_port.go can be deleted with this method.
+// coordinator/peer/agent_port.go can be deleted with this method.
 func (n *Node) LacksAgentPort() bool { return n != nil && !slices.Contains(n.Answers, agentPort) }
 
 // LocateAgentPortNote returns the path of an empty file in a host's state directory. The file exists

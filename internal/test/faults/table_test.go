@@ -1104,7 +1104,7 @@ var pages = []page{
 		}},
 		{"coordinator/registry.go", []fault{
 			{"removed-host-replaces", "TestHostsOfNewAuthorities", "a removed host does not replace the authorities",
-				"\t\treturn nil\n\t}\n\thosts :=", "\t\treturn []string{n.cfg.Node}\n\t}\n\thosts :="},
+				"\t\treturn nil\n\t}\n\thosts :=", "\t\treturn []string{d.cfg.Node}\n\t}\n\thosts :="},
 		}},
 		{"coordinator/roster/remove_host.go", []fault{
 			{"lost-host-not-noted", "TestLostHostIsNotedFirst", "the removal of a lost host holds up the replacement of the authorities",

@@ -137,7 +137,7 @@ func runHost(dir string) error {
 	ctx, halt := context.WithCancel(context.Background())
 	defer halt()
 	zerolog.TimeFieldFormat = "15:04:05.000"
-	node, err := coordinator.NewNode(coordinator.Options{
+	node, err := coordinator.NewDaemon(coordinator.Options{
 		Config: cfg, Version: "story", Platform: h, Log: zerolog.New(os.Stderr).Level(zerolog.InfoLevel).With().Timestamp().Logger(),
 		HostEnds: func(context.Context) bool { return true },
 		Notify: func(state string) {

@@ -1,4 +1,4 @@
-package coordinator
+package peer
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"colod/coordinator/peer"
 	"colod/coordinator/witness/rollcall"
 )
 
@@ -36,7 +35,7 @@ const callLook = 4 * time.Millisecond
 // rollCall carries out one rollcall.Call. It delays the report to each VM's driver that the host is
 // lost.
 type rollCall struct {
-	node  *Node
+	set   *Set
 	other *otherHost
 	began time.Time
 	ctx   context.Context // ends with the call
@@ -53,21 +52,21 @@ type rollCall struct {
 // noteLateness opens a roll call when a host's heartbeats are late, and ends it when they are back.
 // There is no roll call with a host that has not announced that it takes part. Each VM then claims
 // its ownership record as soon as the heartbeats time out.
-func (n *Node) noteLateness(host string, isLate bool) {
-	n.endCall(host)
-	o := n.otherNode(host)
-	if !isLate || o == nil || !n.Peer(host).HasRollCall() {
+func (s *Set) noteLateness(host string, isLate bool) {
+	s.endCall(host)
+	o := s.find(host)
+	if !isLate || o == nil || !s.Peer(host).HasRollCall() {
 		return
 	}
-	c := &rollCall{node: n, other: o, began: time.Now(), core: rollcall.Open(0, host, n.cfg.Heartbeat.Timeout.D())}
+	c := &rollCall{set: s, other: o, began: time.Now(), core: rollcall.Open(0, host, s.cfg.Heartbeat.Timeout.D())}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.other.call.Store(c)
 	go c.run()
 }
 
 // findCall returns the open call for a host, or nil.
-func (n *Node) findCall(host string) *rollCall {
-	if o := n.otherNode(host); o != nil {
+func (s *Set) findCall(host string) *rollCall {
+	if o := s.find(host); o != nil {
 		return o.call.Load()
 	}
 	return nil
@@ -75,18 +74,18 @@ func (n *Node) findCall(host string) *rollCall {
 
 // endCall ends the roll call for a host, if one is open. It logs a stall that has cost no VM its
 // protection.
-func (n *Node) endCall(host string) {
-	if c := n.findCall(host); c != nil && c.end() {
-		n.log.Warn().Str("peer", host).Dur("took_ms", time.Since(c.began)+n.cfg.Heartbeat.Timeout.D()/2).
+func (s *Set) endCall(host string) {
+	if c := s.findCall(host); c != nil && c.end() {
+		s.log.Warn().Str("peer", host).Dur("took_ms", time.Since(c.began)+s.cfg.Heartbeat.Timeout.D()/2).
 			Msg("the link to the other host has stalled and works again; the VMs have kept their protection")
 	}
 }
 
-// loseUnlessAlive reports a host as lost without further waiting, if its heartbeats have timed out
+// LoseUnlessAlive reports a host as lost without further waiting, if its heartbeats have timed out
 // and it gives the witness no sign of life. It is called before a fencing command runs, and before
 // colod ends its drivers.
-func (n *Node) loseUnlessAlive(host string) {
-	c := n.findCall(host)
+func (s *Set) LoseUnlessAlive(host string) {
+	c := s.findCall(host)
 	if c == nil {
 		return
 	}
@@ -101,7 +100,7 @@ func (n *Node) loseUnlessAlive(host string) {
 
 // IsInDoubt reports whether a host may be dead, although its loss has not been reported to the
 // drivers.
-func (n driverNetwork) IsInDoubt(host string) bool { return n.findCall(host) != nil }
+func (s *Set) IsInDoubt(host string) bool { return s.findCall(host) != nil }
 
 // end ends the roll call. It reports whether the call has bridged a timeout of the heartbeats,
 // without any VM giving the host up.
@@ -122,7 +121,7 @@ func (c *rollCall) run() {
 	// silence of the other host.
 	for waited := time.Duration(0); c.ctx.Err() == nil; waited += callLook {
 		c.step(func(now time.Duration) {
-			if c.reason == "" && waited > c.node.cfg.Heartbeat.Timeout.D()+peer.SteadyTimeout {
+			if c.reason == "" && waited > c.set.cfg.Heartbeat.Timeout.D()+SteadyTimeout {
 				c.reason = "its heartbeats are late, and nothing more is known of them"
 				c.core.TakeTimeout(now)
 			}
@@ -178,8 +177,8 @@ func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
 	// The empty stake stands for a VM of which this host has nothing, so a host without drivers
 	// waits too.
 	areAllDue := c.core.ShouldGiveUp(now, rollcall.Stake{})
-	for _, d := range c.node.Drivers() {
-		if !c.core.ShouldGiveUp(now, d.Peers.Stake()) {
+	for _, vm := range c.set.handler.ListWaiters() {
+		if !c.core.ShouldGiveUp(now, vm.Stake()) {
 			areAllDue = false
 			continue
 		}
@@ -188,7 +187,7 @@ func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
 			c.hasGivenUp = true
 			c.other.link.Cut(reason)
 		}
-		d.Peers.Down(c.other.node.Name, reason)
+		vm.Down(c.other.listed.Name, reason)
 	}
 	return areAllDue
 }
@@ -197,13 +196,13 @@ func (c *rollCall) tellVMs(now time.Duration, reason string) bool {
 // the core.
 func (c *rollCall) exchangeSigns() {
 	own := rollcall.Sign{Stamp: rand.Text(), Copies: map[string]int{}}
-	for _, d := range c.node.Drivers() {
-		if s := d.Peers.Stake(); s.HasCopy {
+	for _, vm := range c.set.handler.ListWaiters() {
+		if s := vm.Stake(); s.HasCopy {
 			own.Copies[s.VM] = s.LostCards
 		}
 	}
 	text, _ := json.Marshal(own) // cannot fail for strings and numbers
-	text, err := c.node.arb.ExchangeSigns(c.ctx, c.node.cfg.Node, c.other.node.Name, text)
+	text, err := c.set.witness.ExchangeSigns(c.ctx, c.set.cfg.Node, c.other.listed.Name, text)
 	var theirs rollcall.Sign
 	if err == nil && len(text) > 0 {
 		err = json.Unmarshal(text, &theirs)

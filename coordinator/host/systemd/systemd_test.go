@@ -1,4 +1,4 @@
-package coordinator
+package systemd
 
 import (
 	"errors"
@@ -37,8 +37,24 @@ func TestNotifyNobodyReads(t *testing.T) {
 		}
 	}
 	must.OK(t, sdNotify("READY=1"))
-	must.OK(t, manager.SetReadDeadline(time.Now().Add(patience)))
+	must.OK(t, manager.SetReadDeadline(time.Now().Add(time.Minute)))
 	if n, err := manager.Read(buf); err != nil || string(buf[:n]) != "READY=1" {
 		t.Errorf("told %q, %v", buf[:n], err)
+	}
+}
+
+func TestTimeOfSystemd(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]time.Duration{
+		"5min": 5 * time.Minute, "1min 30s": 90 * time.Second, "45s": 45 * time.Second, "1h 500ms": time.Hour + 500*time.Millisecond, "infinity": time.Hour,
+	} {
+		if got, err := timeSpan(text); err != nil || got != want {
+			t.Errorf("%s: %v, %v", text, got, err)
+		}
+	}
+	for state, want := range map[string]bool{"running": false, "degraded": false, "starting": false, "stopping": true, "maintenance": true, "": false, "unknown": false} {
+		if hostEndsIn(state) != want {
+			t.Errorf("%q: %v", state, !want)
+		}
 	}
 }

@@ -1,4 +1,6 @@
-package coordinator
+// Package systemd has the daemon's communication with systemd: notifications, the watchdog's
+// interval, and questions about a shutdown.
+package systemd
 
 import (
 	"context"
@@ -13,9 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file has the daemon's communication with systemd: notifications, the watchdog's interval,
-// and questions about a shutdown.
-
 // How long a notification may wait for room in systemd's socket. STATUS= lines wait only briefly,
 // because drivers send them in the middle of their work, and only people read them. The other
 // notifications decide whether systemd ends colod.
@@ -24,8 +23,8 @@ const (
 	statusTimeout = 10 * time.Millisecond
 )
 
-// SystemdNotify passes a state on to systemd, if systemd runs colod.
-func SystemdNotify(state string) {
+// Notify passes a state on to systemd, if systemd runs colod.
+func Notify(state string) {
 	_ = sdNotify(state) // not being run by systemd is no error
 }
 
@@ -52,9 +51,9 @@ func sdNotify(state string) error {
 	return err
 }
 
-// watchdogInterval returns how often to feed systemd's watchdog, or 0 if the watchdog is off. It is
+// WatchdogInterval returns how often to feed systemd's watchdog, or 0 if the watchdog is off. It is
 // a sixth of the watchdog's limit, so that a few feedings may be left out.
-func watchdogInterval() time.Duration {
+func WatchdogInterval() time.Duration {
 	d, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || d <= 0 {
 		return 0
