@@ -1,6 +1,7 @@
 package netfilter
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/hardware"
+	"colod/internal/util/bounded"
 )
 
 // TxQueueLen is the length of the tap's queue, in frames: what the guest can leave unread for a
@@ -436,16 +438,14 @@ func (l *links) delete(name, owner string) (bool, error) {
 	if a.Alias != madeAlias(owner) && (a.Alias != "" || a.Flags&net.FlagUp != 0) {
 		return false, nil
 	}
-	for end := time.Now().Add(time.Second); ; time.Sleep(time.Millisecond) {
-		err := l.nl.LinkDel(link)
-		switch {
-		case err == nil || errors.Is(err, unix.ENODEV):
-			return true, nil
-		case errors.Is(err, unix.EBUSY) && time.Now().Before(end):
-			continue
-		}
+	_ = bounded.PollFor(context.Background(), time.Second, time.Millisecond, func() (bool, error) {
+		err = l.nl.LinkDel(link)
+		return !errors.Is(err, unix.EBUSY), nil
+	})
+	if err != nil && !errors.Is(err, unix.ENODEV) {
 		return false, &Error{Op: "delete", Device: name, Err: err}
 	}
+	return true, nil
 }
 
 // restore gives a device back what it was before it was adopted.

@@ -2,6 +2,7 @@ package netfilter
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/bounded"
 )
 
 // port is what a bridge keeps for one of its ports, and loses when the port goes: it moves with the
@@ -445,21 +448,24 @@ func (l *links) awaitForwarding(br, port netlink.Link) error {
 	}
 	// The bridge begins to count at the port's carrier, and ends one more time late when the
 	// machine is busy.
-	for end := time.Now().Add(delay + 10*time.Second); ; time.Sleep(time.Millisecond) {
+	limit := delay + 10*time.Second
+	err = bounded.PollFor(context.Background(), limit, time.Millisecond, func() (bool, error) {
 		if ok, err := l.isForwarding(port); ok || err != nil {
-			return err
+			return true, err
 		}
 		for _, x := range []struct {
 			link netlink.Link
 			flag uint32
 		}{{br, unix.IFF_UP}, {port, unix.IFF_LOWER_UP}} { // a tap without a guest has no carrier
 			if now, err := l.nl.LinkByIndex(x.link.Attrs().Index); err != nil || now.Attrs().RawFlags&x.flag == 0 {
-				return err
+				return true, err
 			}
 		}
-		if time.Now().After(end) {
-			return &Error{Op: "use", Device: port.Attrs().Name, Err: fmt.Errorf("%s has not let it carry frames for %v", br.Attrs().Name, delay+10*time.Second),
-				Cure: "see `bridge link show` for its state: STP takes it for part of a loop"}
-		}
+		return false, nil
+	})
+	if errors.Is(err, bounded.ErrLate) {
+		return &Error{Op: "use", Device: port.Attrs().Name, Err: fmt.Errorf("%s has not let it carry frames for %v", br.Attrs().Name, limit),
+			Cure: "see `bridge link show` for its state: STP takes it for part of a loop"}
 	}
+	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"colod/internal/util/bounded"
 	"colod/internal/util/coarse"
 )
 
@@ -62,7 +63,7 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 	var examined int64 // QEMU's size at that time
 	var retry time.Time
 	backOff := collapseEvery
-	for sleep(ctx, coarse.Shorten(collapseEvery)) {
+	for bounded.Sleep(ctx, coarse.Shorten(collapseEvery)) == nil {
 		size := c.readResidentSize()
 		if size-examined < collapseGrowth && (retry.IsZero() || time.Now().Before(retry)) {
 			continue
@@ -96,16 +97,6 @@ func (r *RAM) findCaches(mappings []mapping) (caches []mapping) {
 	return caches
 }
 
-// sleep reports whether the time has passed before ctx ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 func (c *checkpointCache) readResidentSize() int64 {
 	var all, resident int64
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", c.pid))
@@ -121,7 +112,7 @@ func (c *checkpointCache) collapseMapping(ctx context.Context, m mapping, busy f
 			continue
 		}
 		for busy() {
-			if !sleep(ctx, 10*time.Millisecond) {
+			if bounded.Sleep(ctx, 10*time.Millisecond) != nil {
 				return missed, nil
 			}
 		}
@@ -139,7 +130,7 @@ func (c *checkpointCache) collapseMapping(ctx context.Context, m mapping, busy f
 		default:
 			missed = true
 		}
-		sleep(ctx, collapseRest*time.Since(began))
+		_ = bounded.Sleep(ctx, collapseRest*time.Since(began))
 	}
 	return missed, nil
 }

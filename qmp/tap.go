@@ -1,6 +1,7 @@
 package qmp
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/bounded"
 )
 
 // openTaps opens the taps of the guest's network cards for QEMU, and has its arguments name them by
@@ -38,11 +41,10 @@ func openTap(name string) (*os.File, error) {
 		req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
 		// Who had the tap before has closed it, but a program that colod started at the same moment
 		// has a copy until its exec.
-		for end := time.Now().Add(time.Second); ; time.Sleep(time.Millisecond) {
-			if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req); !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
-				break
-			}
-		}
+		_ = bounded.PollFor(context.Background(), time.Second, time.Millisecond, func() (bool, error) {
+			err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req)
+			return !errors.Is(err, unix.EBUSY), nil
+		})
 	}
 	if err == nil {
 		const header = 10 // struct virtio_net_hdr

@@ -14,6 +14,7 @@ import (
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
 	"colod/deploy/lab/workload/image"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 )
 
@@ -105,9 +106,7 @@ func measure(t *rig.TB, p *protection, many int, sh *report.Sheet) []float64 {
 	inMS := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 	const warm = 3 // the first ones carry what changed in the first copy
 	for i := range warm + many {
-		select {
-		case <-time.After(running):
-		case <-t.Context().Done():
+		if bounded.Sleep(t.Context(), running) != nil {
 			t.Fatalf("%v", t.Context().Err())
 		}
 		s, err := p.checkpoint(t.Context())

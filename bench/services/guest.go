@@ -137,10 +137,8 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 			g.generation = st.Generation
 			return st
 		}
-		select {
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, 100*time.Millisecond) != nil {
 			t.Fatalf("the guest is not protected: %v%s", ctx.Err(), g.Logs(15))
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

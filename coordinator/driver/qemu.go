@@ -21,6 +21,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 	"colod/qmp/agent"
 	"colod/qmp/disk"
@@ -523,10 +524,8 @@ const stuckDeathPoll = 200 * time.Millisecond
 // thread that waits for a hung disk keeps the process from ending, but no colod adopts it any more.
 func (d *Driver) reportStuckDeath(ctx context.Context, h *qemuHandle) {
 	for {
-		select {
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, stuckDeathPoll) != nil {
 			return
-		case <-time.After(stuckDeathPoll):
 		}
 		if stat, err := procstat.Process(h.PID()); err == nil && stat.Ended() {
 			d.post(pair.VMDied{VM: h.id, Reason: "colod has killed it"})

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/host/platform"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 )
 
@@ -95,9 +96,7 @@ func (a *accelChoice) choose(ctx context.Context, vm *config.VM) (qmp.Accel, err
 
 // await waits for /dev/kvm: a host that boots may start colod first and load KVM later.
 func (a *accelChoice) await(ctx context.Context) {
-	for !a.device() && a.booting() && ctx.Err() == nil {
-		time.Sleep(100 * time.Millisecond)
-	}
+	_ = bounded.Poll(ctx, 100*time.Millisecond, func() (bool, error) { return a.device() || !a.booting(), nil })
 }
 
 // checkKVM returns why KVM cannot run VMs on this host; nil if it can.

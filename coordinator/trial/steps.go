@@ -9,6 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/util/bounded"
 )
 
 // LongestSilence ends before the silent host's own colod would give its frozen QEMU up.
@@ -71,10 +72,11 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 // takeover.
 func (n *Node) loseOther(ctx context.Context, name, other string) error {
 	n.Lose(name, other)
-	for end := time.Now().Add(lease / 2); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-		if _, primary := n.VM(name); primary {
-			return nil
-		}
+	if bounded.PollFor(ctx, lease/2, 20*time.Millisecond, func() (bool, error) {
+		_, primary := n.VM(name)
+		return primary, nil
+	}) == nil {
+		return nil
 	}
 	return fmt.Errorf("host %s has not taken the trial's VM over", n.Config.Node)
 }

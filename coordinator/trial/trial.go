@@ -38,6 +38,7 @@ import (
 	"colod/coordinator/witness/registry"
 	"colod/internal/certs"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/bounded"
 	"colod/internal/util/statefile"
 	"colod/qmp"
 )
@@ -213,10 +214,12 @@ func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader)
 // describe makes the description of a VM for this host and another one. Its machine and the
 // settings of its protection are those of this host's first VM.
 func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, error) {
-	other, err := n.Partner(req.With)
-	for end := time.Now().Add(n.Wait); errors.Is(err, ErrAlone) && time.Now().Before(end) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+	var other config.PairNode
+	var err error
+	_ = bounded.PollFor(ctx, n.Wait, 200*time.Millisecond, func() (bool, error) {
 		other, err = n.Partner(req.With)
-	}
+		return !errors.Is(err, ErrAlone), nil
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -15,10 +15,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"colod/internal/util/atomicfile"
-	"colod/internal/util/lazyre"
-
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/atomicfile"
+	"colod/internal/util/bounded"
+	"colod/internal/util/lazyre"
 )
 
 // File is a witness for use on one host. It is a directory with one file per record. Each file is
@@ -151,11 +152,9 @@ func lock(ctx context.Context, path string) (func(), error) {
 			fd.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, err)
 		}
-		select {
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, lockPoll) != nil {
 			fd.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, ctx.Err())
-		case <-time.After(lockPoll):
 		}
 	}
 }

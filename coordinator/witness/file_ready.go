@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/bounded"
 )
 
 // This file checks whether File, the witness in a directory (file.go), could decide a takeover now.
@@ -20,12 +22,8 @@ import (
 func (f *File) Ready(ctx context.Context, pairs ...string) error {
 	// A file system that does not answer blocks its caller, even after the context has ended. So
 	// only one goroutine at a time may access it here.
-	for !f.trying.CompareAndSwap(false, true) {
-		select {
-		case <-ctx.Done():
-			return f.notReady(ctx.Err())
-		case <-time.After(5 * time.Millisecond):
-		}
+	if err := bounded.Poll(ctx, 5*time.Millisecond, func() (bool, error) { return f.trying.CompareAndSwap(false, true), nil }); err != nil {
+		return f.notReady(err)
 	}
 	done := make(chan error, 1)
 	go func() {

@@ -28,6 +28,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 )
 
@@ -141,10 +142,7 @@ func (c *Client) keep(ctx context.Context) {
 	for ctx.Err() == nil {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", c.path)
 		if err != nil {
-			select {
-			case <-ctx.Done():
-			case <-time.After(redial):
-			}
+			_ = bounded.Sleep(ctx, redial)
 			continue
 		}
 		l := &link{conn: conn, lost: make(chan struct{}), replies: make(chan []byte, 16), asked: make(chan struct{}, 1)}

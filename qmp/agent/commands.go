@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 const (
@@ -89,9 +91,7 @@ func (c *Client) start(ctx context.Context, path string, args ...string) (progra
 // wait returns when the program has ended, or that cannot be told.
 func (c *Client) wait(ctx context.Context, p program) (ended bool, err error) {
 	for wait := 10 * time.Millisecond; ; wait *= 2 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, wait) != nil {
 			return false, silence{ctx.Err()}
 		}
 		e, err := c.exited(ctx, p.pid)

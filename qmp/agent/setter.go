@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 // setter is a program in the guest that is told the host's time, and sets the clock forward to it
@@ -161,9 +163,7 @@ func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err err
 				return was, ErrUnattended
 			}
 		default:
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
+			if bounded.Sleep(ctx, wait) != nil {
 				return was, silence{ctx.Err()}
 			}
 			wait = min(2*wait, setterSlow/8)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 // A copy and a comparison give way to the guest in two ways. They keep little under way, because a
@@ -58,7 +60,7 @@ func (g *guestLoad) admit(ctx context.Context, underWay int) bool {
 		return false
 	}
 	if g.busy && !g.asked.IsZero() {
-		_ = pause(ctx, min(time.Since(g.asked), time.Second)) // the end of ctx closes the comparison's connection
+		_ = bounded.Sleep(ctx, min(time.Since(g.asked), time.Second)) // the end of ctx closes the comparison's connection
 	}
 	g.asked = time.Now()
 	return true
@@ -81,7 +83,7 @@ func (g *guestLoad) restCopies(ctx context.Context) error {
 			paused = append(paused, j.ID)
 		}
 	}
-	errs := []error{pause(ctx, loadInterval)}
+	errs := []error{bounded.Sleep(ctx, loadInterval)}
 	g.look(ctx) // the next interval begins here
 	for _, id := range paused {
 		if err := g.q.Run(ctx, "job-resume", obj{"id": id}, nil); err != nil && !said(err, "cannot accept") {

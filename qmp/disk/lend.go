@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 // A primary's QEMU has one NBD server. A backup, a comparison and a verification share it: the
@@ -68,7 +70,7 @@ func unlend(ctx context.Context, q QMP, prefix string) error {
 		}
 		switch {
 		case left > 0:
-			if err := pause(ctx, wait); err != nil {
+			if err := bounded.Sleep(ctx, wait); err != nil {
 				return err
 			}
 		case !ended || len(all) > 0:

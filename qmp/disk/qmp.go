@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 // QMP is the monitor of one QEMU; *qmp.Monitor is one.
@@ -14,17 +16,6 @@ type QMP interface {
 
 // pollInterval is the time between two looks at a job or at the block graph.
 const pollInterval = 20 * time.Millisecond
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // blockNode is the part of query-named-block-nodes that is of use here.
 type blockNode struct {
@@ -106,7 +97,7 @@ func endJob(ctx context.Context, q QMP, id string, force bool) error {
 				return fmt.Errorf("end job %s: %w", id, err)
 			}
 		}
-		if err := pause(ctx, pollInterval); err != nil {
+		if err := bounded.Sleep(ctx, pollInterval); err != nil {
 			return fmt.Errorf("end job %s: it is %s: %w", id, j.Status, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/util/bounded"
 	"colod/qmp/nbd"
 )
 
@@ -22,7 +23,7 @@ func (x *protection) awaitOpen(off int64) {
 		if _, err := c.Read(make([]byte, 512), off); err != nil {
 			return
 		}
-		must.OK(x.t, pause(ctx, time.Millisecond))
+		must.OK(x.t, bounded.Sleep(ctx, time.Millisecond))
 	}
 }
 

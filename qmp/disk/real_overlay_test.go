@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/util/bounded"
 )
 
 // sizedPair is a protected pair with empty raw disks of these sizes.
@@ -104,7 +105,7 @@ func TestRealHeldWrites(t *testing.T) {
 			b.queueWrites(2, 0)
 			must.OK(t, b.layout.EndHold(ctx, b.vm.Monitor()))
 			for b.layout.MeasureOverlays() < 16<<20 {
-				must.OK(t, pause(ctx, pollInterval))
+				must.OK(t, bounded.Sleep(ctx, pollInterval))
 			}
 			if took := time.Since(began); took > 12*time.Second {
 				t.Errorf("the writes have kept their pace of one per second: %v", took)

@@ -14,6 +14,7 @@ import (
 	"colod/deploy/lab/volume"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/internal/util/bounded"
 )
 
 // poweredHost has its images and its state on a file system that can lose power.
@@ -141,7 +142,7 @@ func TestRealEndDuringCommit(t *testing.T) {
 				_ = b.vm.Monitor().Run(ctx, "quit", nil, nil) // it may end before it answers
 				must.OK(t, b.layout.Quitting())
 				for b.layout.InUse() {
-					must.OK(t, pause(ctx, pollInterval))
+					must.OK(t, bounded.Sleep(ctx, pollInterval))
 				}
 				b.end()
 			} else {

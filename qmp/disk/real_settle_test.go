@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/internal/test/must"
+	"colod/internal/util/bounded"
 	"colod/qmp/disk/diskflow"
 )
 
@@ -36,7 +37,7 @@ func TestRealSettle(t *testing.T) {
 			must.OK(t, q.Run(ctx, "human-monitor-command", obj{"command-line": line}, nil))
 		}
 		for x.streamP.Stats().Out < sent+writes*length || x.streamP.Unanswered() != 0 {
-			must.OK(t, pause(ctx, time.Millisecond))
+			must.OK(t, bounded.Sleep(ctx, time.Millisecond))
 		}
 		// The hold lets 20 pass in each second.
 		if n := a.countCompleted() - completed; n > 5+int(20*time.Since(began).Seconds()) {

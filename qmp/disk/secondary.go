@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 // Export offers the images of a secondary, launched with the graph of one, on the unix socket sock,
@@ -124,7 +126,7 @@ func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
 		} else if idle == mostIdle {
 			return errors.Join(ErrCommitFailed, l.retireOverlays(ns)) // those of the other disks
 		}
-		if err := pause(ctx, wait); err != nil {
+		if err := bounded.Sleep(ctx, wait); err != nil {
 			return fmt.Errorf("wait until what was written before the takeover is in the image: %w", err)
 		}
 	}

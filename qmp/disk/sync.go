@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"colod/internal/util/bounded"
 	"colod/qmp/disk/activitylog"
 )
 
@@ -249,7 +250,7 @@ func (l *Layout) await(ctx context.Context, q QMP, s *Sync, i int, id, status st
 		if j.Status == "concluded" {
 			return fmt.Errorf("copy disk %d: its job ended before the images were equal", i)
 		}
-		if err := cmp.Or(pause(ctx, pollInterval), s.load.restCopies(ctx)); err != nil {
+		if err := cmp.Or(bounded.Sleep(ctx, pollInterval), s.load.restCopies(ctx)); err != nil {
 			return fmt.Errorf("copy disk %d: %d of %d bytes copied: %w", i, j.Done, j.Total, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"colod/internal/util/bounded"
 	"colod/qmp/nbd"
 )
 
@@ -90,7 +91,7 @@ func (l *Layout) Verify(ctx context.Context, v Verify) (done Verified, err error
 func (l *Layout) verifyDisk(ctx context.Context, v *Verify, i int, done *Verified) error {
 	suspect, _, err := l.look(ctx, v, i, nil, done)
 	for n := 0; err == nil && len(suspect) > 0 && n < lookAgain; n++ {
-		if err := pause(ctx, time.Duration(n)*100*time.Millisecond); err != nil {
+		if err := bounded.Sleep(ctx, time.Duration(n)*100*time.Millisecond); err != nil {
 			return err
 		}
 		var damaged []nbd.Range
@@ -272,7 +273,7 @@ func pacer(ctx context.Context, rate int64, giveWay func() bool) func(int) error
 		}
 		wait := next.Sub(now)
 		next = next.Add(time.Duration(float64(n) / float64(rate) * float64(time.Second)))
-		return pause(ctx, wait)
+		return bounded.Sleep(ctx, wait)
 	}
 }
 

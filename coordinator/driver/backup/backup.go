@@ -144,13 +144,10 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// The snapshot of a backup that has just ended may still be in QEMU. Wait for its removal.
-	for limit := time.Now().Add(turnWait); !k.now.CompareAndSwap(nil, b); {
-		if time.Now().After(limit) {
-			return api.WithCode(api.CodeTemporary, errors.New("another backup of this VM is under way, see colod status"))
-		}
-		if err := bounded.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
+	if err := bounded.PollFor(ctx, turnWait, 50*time.Millisecond, func() (bool, error) { return k.now.CompareAndSwap(nil, b), nil }); errors.Is(err, bounded.ErrLate) {
+		return api.WithCode(api.CodeTemporary, errors.New("another backup of this VM is under way, see colod status"))
+	} else if err != nil {
+		return err
 	}
 	if stop != 0 {
 		defer k.now.Store(nil)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"colod/internal/util/bounded"
 	"colod/qmp/agent"
 )
 
@@ -98,10 +99,8 @@ func (k *Backups) thaw(ctx context.Context, a *agent.Client) (why string) {
 	k.Go(func() {
 		defer k.frozen.CompareAndSwap(a, nil)
 		for err != nil && !errors.Is(err, net.ErrClosed) { // ErrClosed: QEMU has ended
-			select {
-			case <-k.Ctx.Done():
+			if bounded.Sleep(k.Ctx, thawAgain) != nil {
 				return
-			case <-time.After(thawAgain):
 			}
 			err = ask(k.Ctx)
 		}
@@ -127,13 +126,7 @@ func (k *Backups) Release(a *agent.Client) {
 		return
 	}
 	k.Go(func() {
-		for !k.thawIfFrozen(a) {
-			select {
-			case <-k.Ctx.Done():
-				return
-			case <-time.After(thawAgain):
-			}
-		}
+		_ = bounded.Poll(k.Ctx, thawAgain, func() (bool, error) { return k.thawIfFrozen(a), nil })
 	})
 }
 

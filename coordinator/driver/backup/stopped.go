@@ -9,6 +9,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
+	"colod/internal/util/bounded"
 )
 
 // This file backs up a VM that is shut down. Its images are read on the host that ran it last. A
@@ -45,13 +46,7 @@ func (k *Backups) backUpStopped(ctx context.Context, b *backup, begun func(*api.
 	if err := begun(&b.BackupSnapshot); err != nil {
 		return err
 	}
-	for k.checkStillStopped(b) == nil {
-		select {
-		case <-b.ctx.Done():
-			return b.await(ctx)
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
+	_ = bounded.Poll(b.ctx, 200*time.Millisecond, func() (bool, error) { return k.checkStillStopped(b) != nil, nil })
 	return b.await(ctx)
 }
 

@@ -10,6 +10,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
+	"colod/internal/util/bounded"
 	"colod/internal/util/statefile"
 )
 
@@ -48,7 +49,7 @@ func errRewritten(n int) error {
 // taps. With force, connections may end.
 func (c *Custody) Unbind(ctx context.Context, force bool) error {
 	data := c.Cards.Data()
-	if err := poll(ctx, releaseWait, func() (bool, error) {
+	if err := awaitCards(ctx, releaseWait, func() (bool, error) {
 		st := data.Stats()
 		return force || st.Rewritten == 0 && st.Mode == "pass", nil
 	}); err != nil {
@@ -60,27 +61,22 @@ func (c *Custody) Unbind(ctx context.Context, force bool) error {
 	if data.Stats().Mode != "pass" {
 		return nil
 	}
-	if err := poll(ctx, joinWait, c.Cards.Join); err != nil {
+	if err := awaitCards(ctx, joinWait, c.Cards.Join); err != nil {
 		return fmt.Errorf("wait for the bridge to take the VM's tap: %w", err)
 	}
 	return nil
 }
 
-// poll calls done until that returns true or an error, for at most limit.
-func poll(ctx context.Context, limit time.Duration, done func() (bool, error)) error {
-	t := time.NewTicker(10 * time.Millisecond)
-	defer t.Stop()
-	for late := time.After(limit); ; {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-		select {
-		case <-t.C:
-		case <-late:
-			return fmt.Errorf("not within %s", limit)
-		case <-ctx.Done():
-			return errors.New("colod is being stopped")
-		}
+// awaitCards waits at most limit until done finds the network cards ready. Its errors are for the
+// operator.
+func awaitCards(ctx context.Context, limit time.Duration, done func() (bool, error)) error {
+	switch err := bounded.PollFor(ctx, limit, 10*time.Millisecond, done); {
+	case errors.Is(err, bounded.ErrLate):
+		return fmt.Errorf("not within %s", limit)
+	case err != nil && errors.Is(err, ctx.Err()):
+		return errors.New("colod is being stopped")
+	default:
+		return err
 	}
 }
 

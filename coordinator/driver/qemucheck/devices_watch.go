@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/coordinator/host/platform"
+	"colod/internal/util/bounded"
 	"colod/internal/util/coarse"
 )
 
@@ -38,9 +39,7 @@ type DeviceWatch struct {
 // Run watches until ctx ends.
 func (w *DeviceWatch) Run(ctx context.Context) {
 	for {
-		select {
-		case <-coarse.After(devicePoll):
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, coarse.Shorten(devicePoll)) != nil {
 			return
 		}
 		if !w.Copied() {

@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/host/platform"
 	"colod/coordinator/witness/registry"
 	"colod/internal/fallback"
+	"colod/internal/util/bounded"
 	"colod/internal/util/coarse"
 	"colod/qmp"
 )
@@ -45,10 +46,8 @@ func (w *UpgradeWatch) Run(ctx context.Context) {
 	var installed registry.Node
 	var stamp string
 	for {
-		select {
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, coarse.Shorten(upgradePoll)) != nil {
 			return
-		case <-coarse.After(upgradePoll):
 		}
 		if now := stampProgram(w.Binary); now != stamp {
 			stamp, installed = now, w.Facts(ctx, w.Binary)

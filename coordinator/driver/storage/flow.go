@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/host/platform"
 	"colod/coordinator/pair"
 	"colod/coordinator/site"
+	"colod/internal/util/bounded"
 	"colod/qmp/disk"
 	"colod/qmp/disk/diskflow"
 )
@@ -89,7 +90,7 @@ func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
 				k.Log.Warn().Err(failure).Msg("cannot bound the overlays, so a takeover may take longer; colod tries again")
 			}
 		}
-		_ = sleep(ctx, min(max(time.Duration(room/fastestWriter)*time.Millisecond, leastOverlayPoll), mostOverlayPoll))
+		_ = bounded.Sleep(ctx, min(max(time.Duration(room/fastestWriter)*time.Millisecond, leastOverlayPoll), mostOverlayPoll))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/witness"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 )
 
@@ -236,17 +237,12 @@ func always() bool { return true }
 // askWithRetries has the pair machine carry out op, which may be refused until something else has
 // ended. It retries for up to readyWait, as long as again returns true.
 func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() bool) error {
-	for limit := time.Now().Add(readyWait); ; {
-		err := r.Ask(ctx, pair.Ask{Op: op})
-		if err == nil || time.Now().After(limit) || !again() {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(200 * time.Millisecond):
-		}
-	}
+	var err error
+	_ = bounded.PollFor(ctx, readyWait, 200*time.Millisecond, func() (bool, error) {
+		err = r.Ask(ctx, pair.Ask{Op: op})
+		return err == nil || !again(), nil
+	})
+	return err
 }
 
 // Keeps reports what the host node is to do with its images when the disks here are copied there.

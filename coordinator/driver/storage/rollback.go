@@ -18,6 +18,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/site"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -261,10 +262,8 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 	s, why, lastStep := &r.rollback, restart.Rollback+back.Origin(), ""
 	var progress restart.Progress
 	for isOver := false; !isOver; {
-		select {
-		case <-r.Ctx.Done():
+		if bounded.Sleep(r.Ctx, lookEvery) != nil {
 			return "", errors.New("colod is being stopped; the next one completes the rollback")
-		case <-time.After(lookEvery):
 		}
 		progress = r.ReadWish()
 		// Nothing is decided before the ownership record is read, or during a start. Otherwise the

@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/host/platform"
 	"colod/internal/fallback"
+	"colod/internal/util/bounded"
 	"colod/internal/util/termsafe"
 	"colod/qmp"
 	"colod/qmp/disk"
@@ -102,7 +103,7 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 	defer cancel()
 	defer context.AfterFunc(k.Ctx, cancel)()
 	round, lastRoundAt, sentAtLastRound := uint64(1), time.Now(), s.Stream().Stats().Out
-	for sleep(ctx, roundPoll) == nil && !s.faulted.Load() {
+	for bounded.Sleep(ctx, roundPoll) == nil && !s.faulted.Load() {
 		if !isRoundDue(log.Size(), s.Stream().Stats().Out-sentAtLastRound, time.Since(lastRoundAt)) {
 			continue
 		}
@@ -140,7 +141,7 @@ func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, 
 	if err := s.sendRound(ctx, round); err != nil {
 		return err
 	}
-	if err := sleep(ctx, faultDelay); err != nil {
+	if err := bounded.Sleep(ctx, faultDelay); err != nil {
 		return err
 	}
 	if err := k.saveRound(s, round, true, files); err != nil {
@@ -165,14 +166,6 @@ func (k *Disks) stepper(vm *platform.Running) disk.Do {
 			}
 		}
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }
 
 // sendRound has the secondary's host flush its images and note a round. With 0 it only flushes.

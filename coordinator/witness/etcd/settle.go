@@ -3,9 +3,10 @@ package etcd
 import (
 	"context"
 	"slices"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"colod/internal/util/bounded"
 )
 
 // This file chooses the etcd cluster that is this host's witness. An endpoint is one configured
@@ -72,10 +73,8 @@ func (a *Arbiter) pin(ctx context.Context) (identity, error) {
 				return identity{}, a.failure(failures, err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, hedgeMax) != nil {
 			return identity{}, a.failure(failures, context.Cause(ctx))
-		case <-time.After(hedgeMax):
 		}
 	}
 }

@@ -1,11 +1,14 @@
 package procstat
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"colod/internal/util/bounded"
 )
 
 // Freeze stops a process with SIGSTOP, and returns when it stands still. Each thread stops when it
@@ -15,10 +18,8 @@ func Freeze(pid int) error {
 	if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 		return fmt.Errorf("freeze process %d: %w", pid, err)
 	}
-	for limit := time.Now().Add(freezeLimit); !frozen(pid); time.Sleep(time.Millisecond) {
-		if time.Now().After(limit) {
-			return fmt.Errorf("process %d still runs %s after SIGSTOP", pid, freezeLimit)
-		}
+	if bounded.PollFor(context.Background(), freezeLimit, time.Millisecond, func() (bool, error) { return frozen(pid), nil }) != nil {
+		return fmt.Errorf("process %d still runs %s after SIGSTOP", pid, freezeLimit)
 	}
 	return nil
 }

@@ -1,5 +1,5 @@
-// Package bounded limits the wait for calls that nothing can interrupt, such as those to a disk
-// that hangs.
+// Package bounded has waits that end: for a time, for a condition, and for calls that nothing can
+// interrupt, such as those to a disk that hangs.
 package bounded
 
 import (

@@ -8,6 +8,7 @@ package history
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"colod/internal/util/bounded"
 	"colod/internal/util/jsonl"
 	"colod/internal/util/segments"
 )
@@ -176,9 +178,8 @@ func (s *Store[T]) Read(fn func(T) bool) error {
 	if s == nil {
 		return nil
 	}
-	for all, end := s.added.Load(), time.Now().Add(readWait); s.written.Load() < all && time.Now().Before(end); {
-		time.Sleep(time.Millisecond)
-	}
+	all := s.added.Load()
+	_ = bounded.PollFor(context.Background(), readWait, time.Millisecond, func() (bool, error) { return s.written.Load() >= all, nil })
 	for f, err := range s.dir.Files(0) {
 		if err != nil {
 			return fmt.Errorf("read history: %w", err)

@@ -297,19 +297,14 @@ func (v *VM) Shutdown(ctx context.Context, within time.Duration) error {
 	} else if _, err := run(ctx, v.command("shutdown")...); err != nil {
 		return err
 	}
-	end := time.Now().Add(within)
-	for {
+	err := bounded.PollFor(ctx, within, 500*time.Millisecond, func() (bool, error) {
 		s, err := v.State(ctx)
-		if err != nil || s.Off {
-			return err
-		}
-		if time.Now().After(end) {
-			return ErrStillRuns
-		}
-		if err := bounded.Sleep(ctx, 500*time.Millisecond); err != nil {
-			return err
-		}
+		return err == nil && s.Off, err
+	})
+	if errors.Is(err, bounded.ErrLate) {
+		return ErrStillRuns
 	}
+	return err
 }
 
 // fields are the lines "KEY: VALUE" of an answer.

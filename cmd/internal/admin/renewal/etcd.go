@@ -154,19 +154,6 @@ func (s *site) put(ctx context.Context, key, value string) error {
 	return nil
 }
 
-// await reports whether done has returned true before the deadline.
-func await(ctx context.Context, deadline time.Time, done func() bool) bool {
-	for !done() {
-		if time.Now().After(deadline) {
-			return false
-		}
-		if bounded.Sleep(ctx, pollEvery) != nil {
-			return false
-		}
-	}
-	return true
-}
-
 // renewWitnesses leaves a renewed certificate for each member of etcd, and waits until it shows it.
 func (s *site) renewWitnesses(ctx context.Context, now bool) (results []Result) {
 	for _, endpoint := range s.Config.Arbiter.Etcd.Endpoints {
@@ -183,10 +170,10 @@ func (s *site) renewWitnesses(ctx context.Context, now bool) (results []Result) 
 			if err := s.put(ctx, setup.OfferKey(old), string(next.Raw)); err != nil {
 				return err
 			}
-			if !await(ctx, time.Now().Add(s.Wait), func() bool {
+			if bounded.PollFor(ctx, s.Wait, pollEvery, func() (bool, error) {
 				shown, err := s.fetchCertificate(ctx, endpoint)
-				return err == nil && certs.IsLonger(shown, old)
-			}) {
+				return err == nil && certs.IsLonger(shown, old), nil
+			}) != nil {
 				if certs.NotYet(old) != "" { // Debian's etcd then refuses the program that installs certificates there
 					return errors.New("the witness has not installed its new certificate: run colod setup --witness")
 				}

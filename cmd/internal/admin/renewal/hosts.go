@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"colod/internal/certs"
+	"colod/internal/util/bounded"
 )
 
 // maxHosts is more than a site has.
@@ -68,11 +69,11 @@ func (s *site) awaitAnswers(ctx context.Context, hosts []string) (results []Resu
 	for _, host := range hosts {
 		var answer []Result
 		off := false
-		await(ctx, deadline, func() bool {
+		_ = bounded.PollFor(ctx, time.Until(deadline), pollEvery, func() (bool, error) {
 			answer, _ = s.readAnswer(ctx, host)
 			alive, err := s.get(ctx, s.prefix+"/alive/"+host)
 			off = err == nil && len(alive.Kvs) == 0
-			return len(answer) > 0 || off
+			return len(answer) > 0 || off, nil
 		})
 		for _, r := range answer {
 			if r.Machine = host; r.State == Foreign && r.Certificate == "node" { // this host holds that authority

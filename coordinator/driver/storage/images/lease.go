@@ -10,6 +10,7 @@ import (
 
 	"colod/coordinator/pair/identity"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/bounded"
 	"colod/internal/util/coarse"
 	"colod/internal/util/statefile"
 	"colod/qmp/disk"
@@ -100,10 +101,7 @@ func (b *Book) KeepLease(ctx context.Context, cut []File) {
 		if next := saved; next.Renew(FindLastChange(b.Layout)) && statefile.Renew(b.locateLease(), leaseKind, next) == nil {
 			saved = next
 		}
-		select {
-		case <-ctx.Done():
-		case <-coarse.After(LeasePoll):
-		}
+		_ = bounded.Sleep(ctx, coarse.Shorten(LeasePoll))
 	}
 }
 

@@ -286,18 +286,15 @@ func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, 
 		return err
 	}
 	last := ""
-	for {
+	if err := bounded.Poll(ctx, time.Second, func() (bool, error) {
 		err := setup.Reach(ctx, endpoints, id)
-		if err == nil {
-			break
-		}
-		if ctx.Err() == nil && err.Error() != last {
+		if err != nil && ctx.Err() == nil && err.Error() != last {
 			last = err.Error()
 			w.printf("This host cannot reach etcd yet: %v. Is its TCP port open there?", err)
 		}
-		if err := bounded.Sleep(ctx, time.Second); err != nil {
-			return err
-		}
+		return err == nil, nil
+	}); err != nil {
+		return err
 	}
 	return cluster.Ready(endpoints, func(g *setup.Grant) error { return w.configureHost(ctx, n, g) })
 }
