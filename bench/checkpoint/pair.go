@@ -13,6 +13,7 @@ import (
 	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 	"colod/qmp/relay"
 )
@@ -86,17 +87,15 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMCo
 
 // await waits for what the guest says on its console.
 func (h *host) await(text string) {
-	for end := time.Now().Add(bootTime); ; time.Sleep(50 * time.Millisecond) {
-		said := h.console()
-		if bytes.Contains(said, []byte(text)) {
-			return
-		}
-		if err := h.t.Context().Err(); err != nil {
-			h.t.Fatalf("%v", err)
-		}
-		if time.Now().After(end) {
-			h.t.Fatalf("the guest did not say %q in %s; it said: %s", text, bootTime, said[max(0, len(said)-400):])
-		}
+	var said []byte
+	err := bounded.PollFor(h.t.Context(), bootTime, 50*time.Millisecond, func() (bool, error) {
+		said = h.console()
+		return bytes.Contains(said, []byte(text)), nil
+	})
+	if errors.Is(err, bounded.ErrLate) {
+		h.t.Fatalf("the guest did not say %q in %s; it said: %s", text, bootTime, said[max(0, len(said)-400):])
+	} else if err != nil {
+		h.t.Fatalf("%v", err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"colod/bench/chardev"
 	"colod/bench/rig"
+	"colod/internal/util/bounded"
 )
 
 // peer is a comparator in a process of its own, and this side of its sockets: primary, secondary,
@@ -60,17 +61,16 @@ func start(t *rig.TB, program string, args func(dir string) []string) *peer {
 		}
 	})
 	for i, n := range socketNames {
-		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			conn, err := net.Dial("unix", filepath.Join(dir, n))
-			if err == nil {
-				p.fds[i], err = chardev.Descriptor(conn)
-				t.Must(err)
-				break
-			}
-			if time.Now().After(end) || t.Context().Err() != nil {
-				t.Fatalf("connect to %s: %v\n%s", filepath.Base(program), err, text.String())
-			}
+		var conn net.Conn
+		var err error
+		if bounded.PollFor(t.Context(), 20*time.Second, 5*time.Millisecond, func() (bool, error) {
+			conn, err = net.Dial("unix", filepath.Join(dir, n))
+			return err == nil, nil
+		}) != nil {
+			t.Fatalf("connect to %s: %v\n%s", filepath.Base(program), err, text.String())
 		}
+		p.fds[i], err = chardev.Descriptor(conn)
+		t.Must(err)
 	}
 	return p
 }

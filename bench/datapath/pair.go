@@ -20,6 +20,7 @@ import (
 	"colod/bench/load"
 	"colod/bench/rig"
 	"colod/internal/test/conntest"
+	"colod/internal/util/bounded"
 	"colod/netfilter"
 	"colod/proxy"
 	"colod/proxy/netnstest"
@@ -183,15 +184,12 @@ func (p *Pair) Enter(m Mode) {
 	p.mode = Kernel
 	if m == Kernel {
 		// The proxy hands over to the kernel some time after it has lost its peer.
-		for {
-			mode := a.stats(ctx).Mode
-			if mode == netfilter.Pass.String() {
-				break
-			}
-			if ctx.Err() != nil {
-				p.t.Fatalf("the kernel does not carry the traffic: the mode is %s", mode)
-			}
-			time.Sleep(50 * time.Millisecond)
+		var mode string
+		if bounded.Poll(ctx, 50*time.Millisecond, func() (bool, error) {
+			mode = a.stats(ctx).Mode
+			return mode == netfilter.Pass.String(), nil
+		}) != nil {
+			p.t.Fatalf("the kernel does not carry the traffic: the mode is %s", mode)
 		}
 		p.quiet()
 		return

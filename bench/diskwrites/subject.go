@@ -11,6 +11,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/pair"
 	"colod/deploy/lab"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 )
 
@@ -75,13 +76,14 @@ func runStep(t *rig.TB, step func(context.Context) error) time.Duration {
 // awaitProtected returns when colod's pair is protected in a generation after the given one.
 func (s *subject) awaitProtected(t *rig.TB, after uint64) {
 	runStep(t, func(ctx context.Context) error {
-		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
-			if st, err := s.lab.Status(ctx); err == nil && st.Generation > after && st.Protected() {
+		return bounded.Poll(ctx, 50*time.Millisecond, func() (bool, error) {
+			st, err := s.lab.Status(ctx)
+			isProtected := err == nil && st.Generation > after && st.Protected()
+			if isProtected {
 				s.status = st
-				return nil
 			}
-		}
-		return ctx.Err()
+			return isProtected, nil
+		})
 	})
 }
 

@@ -19,6 +19,7 @@ import (
 	"colod/bench/rig"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
+	"colod/internal/util/bounded"
 )
 
 const (
@@ -111,7 +112,7 @@ func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
 	median(n / 10) // the comparison timeout grows with the checkpoints, and must cover the far trip
 	add(roundTrips, countRoundTrips(n/5, func(trip time.Duration) float64 {
 		wire.SetRoundTrip(trip)
-		t.Must(sleep(t.Context(), farTrip)) // the last checkpoint ends
+		t.Must(bounded.Sleep(t.Context(), farTrip)) // the last checkpoint ends
 		return median(1)
 	}))
 	wire.SetRoundTrip(0)

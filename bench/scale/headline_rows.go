@@ -11,6 +11,7 @@ import (
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/client"
 	"colod/deploy/lab/workload/guest"
+	"colod/internal/util/bounded"
 )
 
 // headlineRow is one figure of the headline benchmark. The floors of its row's table apply.
@@ -91,7 +92,7 @@ func warmUp(t *rig.TB, s *subject) {
 	newWebClient(t, s.lab, "http", guest.PortHTTP).measureMedian(t, equalPath, 80)
 	for range mostLooks {
 		_, before := s.readDaemonCPU(t)
-		t.Must(sleep(t.Context(), look))
+		t.Must(bounded.Sleep(t.Context(), look))
 		if _, after := s.readDaemonCPU(t); (after - before).Seconds() < idleShare*look.Seconds() {
 			return
 		}
@@ -103,9 +104,9 @@ func warmUp(t *rig.TB, s *subject) {
 func wakeUpRow() row {
 	return row{"wake-ups", headlineTable, "wake-ups", time.Minute, func(t *rig.TB, s *subject, add addFunc) {
 		w := s.openWindow(t)
-		t.Must(sleep(t.Context(), afterwards))
+		t.Must(bounded.Sleep(t.Context(), afterwards))
 		before, began := s.readDaemons(t), time.Now()
-		t.Must(sleep(t.Context(), 2*time.Second))
+		t.Must(bounded.Sleep(t.Context(), 2*time.Second))
 		most := math.Inf(-1)
 		for node, after := range s.readDaemons(t) {
 			most = max(most, float64(after.Switches)-float64(before[node].Switches))
@@ -181,12 +182,12 @@ func busyLossRow() row {
 			probes = append(probes, rig.StartBusyProbe(t, s.lab))
 		}
 		w := s.openWindow(t)
-		t.Must(sleep(t.Context(), around))
+		t.Must(bounded.Sleep(t.Context(), around))
 		w.close()
 		began := time.Now()
 		_, err := s.lab.Fault(t.Context(), lab.KillNode, s.awaitProtected(t, 0).Speaker)
 		t.Must(err)
-		t.Must(sleep(t.Context(), around))
+		t.Must(bounded.Sleep(t.Context(), around))
 		var all []rig.Exchange
 		for _, p := range probes {
 			all = append(all, p.Stop(t)...)

@@ -8,6 +8,7 @@ import (
 	"colod/bench/rig"
 	"colod/deploy/lab/workload/client"
 	"colod/deploy/lab/workload/guest"
+	"colod/internal/util/bounded"
 )
 
 const (
@@ -53,10 +54,10 @@ func suddenRow() row {
 	const size, quiet = 48 * mib, 1500 * time.Millisecond
 	return row{"sudden", largeTable, suddenTitle, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
 		f, w := s.newFile(guest.InMemory), s.openWindow(t)
-		t.Must(sleep(t.Context(), quiet))
+		t.Must(bounded.Sleep(t.Context(), quiet))
 		p, wire := rig.StartProbe(t, s.lab), s.wireBytes(t)
 		t.Must(s.lab.Files().WriteDiffering(t.Context(), f, size, 0))
-		t.Must(sleep(t.Context(), quiet))
+		t.Must(bounded.Sleep(t.Context(), quiet))
 		w.checkpoint()
 		add(longestWaitMS, rig.LongestWait(p.Stop(t)))
 		add(pauseMS, slices.Max(w.close()))

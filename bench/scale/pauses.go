@@ -5,6 +5,7 @@ import (
 
 	"colod/bench/report"
 	"colod/bench/rig"
+	"colod/internal/util/bounded"
 )
 
 const idleTitle = "idle"
@@ -20,7 +21,7 @@ func (s *subject) measureRequested(t *rig.TB, add addFunc, n int, every time.Dur
 	take := func(n int) (w window, began time.Time) {
 		w, began = s.openWindow(t), time.Now()
 		for range n {
-			t.Must(sleep(t.Context(), every))
+			t.Must(bounded.Sleep(t.Context(), every))
 			w.checkpoint()
 		}
 		return w, began

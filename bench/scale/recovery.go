@@ -7,6 +7,7 @@ import (
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/bounded"
 )
 
 const (
@@ -49,7 +50,7 @@ func lossRow(memory, used int64, fault string) row {
 		s.openWindow(t)
 		before, p := s.awaitProtected(t, 0), rig.StartProbe(t, s.lab)
 		finishConnecting := s.watchNewConnections(t, add, fault)
-		t.Must(sleep(t.Context(), afterwards))
+		t.Must(bounded.Sleep(t.Context(), afterwards))
 		began := time.Now()
 		_, err := s.lab.Fault(t.Context(), fault, before.Speaker)
 		t.Must(err)
@@ -62,7 +63,7 @@ func lossRow(memory, used int64, fault string) row {
 		finishConnecting() // after the host's return, which must not wait for a repeated SYN
 		st := s.awaitProtected(t, before.Generation)
 		took := time.Since(began)
-		t.Must(sleep(t.Context(), afterwards))
+		t.Must(bounded.Sleep(t.Context(), afterwards))
 		all := p.Stop(t)
 		add(takeoverWaitMS, rig.LongestWait(rig.UntilFirstAfter(all, lost)))
 		add(longestWaitMS, rig.LongestWait(all))
@@ -85,9 +86,9 @@ func (s *subject) watchNewConnections(t *rig.TB, add addFunc, fault string) (fin
 }
 
 func (s *subject) awaitTakeover(t *rig.TB, before *lab.Status) {
-	t.Must(poll(t.Context(), 20*time.Millisecond, func() bool {
+	t.Must(bounded.Poll(t.Context(), 20*time.Millisecond, func() (bool, error) {
 		st, err := s.lab.Status(t.Context())
-		return err == nil && st.Speaker != before.Speaker
+		return err == nil && st.Speaker != before.Speaker, nil
 	}))
 }
 
@@ -113,7 +114,7 @@ func peerLossRow(memory, used int64, fault string) row {
 // measurePeerTakeover returns an open connection's wait in ms.
 func (s *subject) measurePeerTakeover(t *rig.TB, add addFunc, fault string) float64 {
 	p, finishConnecting := rig.StartProbe(t, s.lab), s.watchNewConnections(t, add, fault)
-	t.Must(sleep(t.Context(), afterwards))
+	t.Must(bounded.Sleep(t.Context(), afterwards))
 	s.loseChainPrimary(t, fault)
 	finishConnecting()
 	return rig.LongestWait(p.Stop(t))
@@ -126,7 +127,7 @@ func (s *subject) loseChainPrimary(t *rig.TB, fault string) {
 	_, err := s.lab.Fault(t.Context(), fault, lab.NodeA)
 	t.Must(err)
 	if fault == lab.KillNode {
-		t.Must(sleep(t.Context(), time.Until(detected)))
+		t.Must(bounded.Sleep(t.Context(), time.Until(detected)))
 	}
 	t.Must(s.chain.TakeOver(t.Context()))
 }

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/deploy/lab"
 	"colod/deploy/lab/workload/guest"
+	"colod/internal/util/bounded"
 	"colod/qmp"
 )
 
@@ -94,24 +95,6 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 	s.firstCopyWait = rig.LongestWait(p.Stop(t))
 }
 
-func poll(ctx context.Context, every time.Duration, done func() bool) error {
-	for !done() {
-		if err := sleep(ctx, every); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
-
 // wireBytes is what has crossed the wire between the nodes, in both directions. The kernel counts
 // it, so the figure does not depend on what a system says of itself.
 func (s *subject) wireBytes(t *rig.TB) (n uint64) {
@@ -128,10 +111,10 @@ func (s *subject) wireBytes(t *rig.TB) (n uint64) {
 // awaitProtected returns the status as soon as the pair is protected in a generation after the
 // given one.
 func (s *subject) awaitProtected(t *rig.TB, after uint64) (st *lab.Status) {
-	t.Must(poll(t.Context(), 50*time.Millisecond, func() bool {
+	t.Must(bounded.Poll(t.Context(), 50*time.Millisecond, func() (bool, error) {
 		var err error
 		st, err = s.lab.Status(t.Context())
-		return err == nil && st.Generation > after && st.Protected()
+		return err == nil && st.Generation > after && st.Protected(), nil
 	}))
 	return st
 }

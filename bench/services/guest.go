@@ -131,16 +131,16 @@ func (g *guest) makeLogin(ctx context.Context, script string) *exec.Cmd {
 func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	for {
-		st, err := g.Status(ctx)
-		if err == nil && st.Generation > after && st.Protected() {
-			g.generation = st.Generation
-			return st
-		}
-		if bounded.Sleep(ctx, 100*time.Millisecond) != nil {
-			t.Fatalf("the guest is not protected: %v%s", ctx.Err(), g.Logs(15))
-		}
+	var st *lab.Status
+	if err := bounded.Poll(ctx, 100*time.Millisecond, func() (bool, error) {
+		var err error
+		st, err = g.Status(ctx)
+		return err == nil && st.Generation > after && st.Protected(), nil
+	}); err != nil {
+		t.Fatalf("the guest is not protected: %v%s", err, g.Logs(15))
 	}
+	g.generation = st.Generation
+	return st
 }
 
 // findProcessor returns the thread that runs the primary's processor, or the unprotected guest's.

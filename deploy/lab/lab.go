@@ -600,9 +600,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	// The process that is still bringing it up must not go on making things.
 	if p := l.state.PID; p != 0 && p != os.Getpid() && !l.state.Ready && isColod(p) {
 		syscall.Kill(p, syscall.SIGKILL)
-		for isColod(p) && ctx.Err() == nil {
-			time.Sleep(10 * time.Millisecond)
-		}
+		_ = bounded.Poll(ctx, 10*time.Millisecond, func() (bool, error) { return !isColod(p), nil })
 	}
 	inodes := append([]uint64(nil), l.state.Networks...)
 	for _, ns := range l.namespaces() {
@@ -628,16 +626,14 @@ func (l *Lab) Down(ctx context.Context) error {
 	os.Remove(baseDir) // if this was the last lab
 	os.Remove(layersDir)
 	// A process that was killed lets go of its sockets a little later.
-	for deadline := time.Now().Add(10 * time.Second); ; {
-		left := Leaks(l.Name)
-		if len(left) == 0 {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("end lab %s: these are left: %s", l.Name, strings.Join(left, "; "))
-		}
-		time.Sleep(10 * time.Millisecond)
+	var left []string
+	if bounded.PollFor(context.WithoutCancel(ctx), 10*time.Second, 10*time.Millisecond, func() (bool, error) {
+		left = Leaks(l.Name)
+		return len(left) == 0, nil
+	}) != nil {
+		return fmt.Errorf("end lab %s: these are left: %s", l.Name, strings.Join(left, "; "))
 	}
+	return nil
 }
 
 // isColod tells whether the process is one of this program, by its name.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"colod/deploy/lab/volume"
+	"colod/internal/util/bounded"
 )
 
 // The faults that make a part of a host sick. Those of disks need Options.Frail.
@@ -110,9 +111,10 @@ func (l *Lab) removeCPUGroup(node string) error {
 		return nil
 	}
 	_ = g.writeFile(g.quotaFile, g.unlimited) // they only end sooner
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		if err := os.Remove(g.dir); err == nil || time.Now().After(end) {
-			return err
-		}
-	}
+	var err error
+	_ = bounded.PollFor(context.Background(), 10*time.Second, 10*time.Millisecond, func() (bool, error) {
+		err = os.Remove(g.dir)
+		return err == nil, nil
+	})
+	return err
 }

@@ -424,14 +424,13 @@ func (l *Lab) lastLoss(node string) string {
 func (t *torture) awaitChange(ctx context.Context, before *Status) error {
 	ctx, cancel := context.WithTimeout(ctx, protectLimit)
 	defer cancel()
-	for {
-		if st, err := t.lab.Status(ctx); err == nil && st.Generation > before.Generation {
-			return nil
-		}
-		if bounded.Sleep(ctx, 20*time.Millisecond) != nil {
-			return fmt.Errorf("the fault was not noticed: the record is still of generation %d", before.Generation)
-		}
+	if bounded.Poll(ctx, 20*time.Millisecond, func() (bool, error) {
+		st, err := t.lab.Status(ctx)
+		return err == nil && st.Generation > before.Generation, nil
+	}) != nil {
+		return fmt.Errorf("the fault was not noticed: the record is still of generation %d", before.Generation)
 	}
+	return nil
 }
 
 func join(a, b string) string {
@@ -570,16 +569,13 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 	limit, cancel := context.WithTimeout(ctx, survivorLimit)
 	defer cancel()
 	var now *Status
-	for {
-		st, err := t.lab.Status(limit)
-		if err == nil && st.Generation > before.Generation && (st.State == "solo" || st.State == "syncing" || st.State == "protected") {
-			now = st
-			break
-		}
-		if bounded.Sleep(limit, 20*time.Millisecond) != nil {
-			sr.Note = "no survivor spoke in time for the second fault"
-			return nil
-		}
+	if bounded.Poll(limit, 20*time.Millisecond, func() (bool, error) {
+		var err error
+		now, err = t.lab.Status(limit)
+		return err == nil && now.Generation > before.Generation && (now.State == "solo" || now.State == "syncing" || now.State == "protected"), nil
+	}) != nil {
+		sr.Note = "no survivor spoke in time for the second fault"
+		return nil
 	}
 	if bounded.Sleep(ctx, s.After) != nil {
 		return nil

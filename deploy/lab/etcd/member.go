@@ -18,6 +18,7 @@ import (
 
 	"colod/internal/sys/osthread"
 	"colod/internal/sys/procstat"
+	"colod/internal/util/bounded"
 )
 
 const netnsDir = "/run/netns"
@@ -128,9 +129,7 @@ func (c *Cluster) end(i int, sig syscall.Signal) error {
 		done := make(chan struct{})
 		m.done = done
 		go func() {
-			for deadline := time.Now().Add(2 * termLimit); len(Processes(m.dir)) > 0 && time.Now().Before(deadline); {
-				time.Sleep(5 * time.Millisecond)
-			}
+			_ = bounded.PollFor(context.Background(), 2*termLimit, 5*time.Millisecond, func() (bool, error) { return len(Processes(m.dir)) == 0, nil })
 			close(done)
 		}()
 	}

@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"colod/internal/util/bounded"
 )
 
 // Processes lists the etcd processes whose data is below dir, whoever started them.
@@ -42,17 +45,15 @@ func Remove(dir string) error {
 	if !filepath.IsAbs(dir) || filepath.Clean(dir) == "/" {
 		return fmt.Errorf("remove etcd: %q is not the directory of a cluster", dir)
 	}
-	for deadline := time.Now().Add(termLimit); ; time.Sleep(5 * time.Millisecond) {
-		pids := Processes(dir)
-		if len(pids) == 0 {
-			break
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("remove etcd in %s: processes %v do not end", dir, pids)
-		}
+	var pids []int
+	if bounded.PollFor(context.Background(), termLimit, 5*time.Millisecond, func() (bool, error) {
+		pids = Processes(dir)
 		for _, pid := range pids {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
+		return len(pids) == 0, nil
+	}) != nil {
+		return fmt.Errorf("remove etcd in %s: processes %v do not end", dir, pids)
 	}
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove etcd: %w", err)

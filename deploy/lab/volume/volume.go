@@ -110,15 +110,14 @@ func (v Volume) Unmount(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for {
-		left := Devices(v.File)
-		if len(left) == 0 {
-			return nil
-		}
-		if err := bounded.Sleep(ctx, 10*time.Millisecond); err != nil {
-			return fmt.Errorf("unmount %s: a process still uses %s: %w", v.Dir, left[0], err)
-		}
+	var left []string
+	if err := bounded.Poll(ctx, 10*time.Millisecond, func() (bool, error) {
+		left = Devices(v.File)
+		return len(left) == 0, nil
+	}); err != nil {
+		return fmt.Errorf("unmount %s: a process still uses %s: %w", v.Dir, left[0], err)
 	}
+	return nil
 }
 
 // Devices lists the loop devices of the file at path, or of the files below it, deleted ones too.
