@@ -79,7 +79,7 @@ func TestPureCores(t *testing.T) {
 		"coordinator/pair/identity":           {"internal/vmid"},
 
 		"compare": {"internal/frame"}, "proxy/seqadj": {"internal/frame", "compare"},
-		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/driver/cadence/mode": nil, "coordinator/driver/cadence/pace": nil, "coordinator/site/placement": {"coordinator/witness/registry", "internal/hardware"},
+		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/driver/cadence/mode": nil, "coordinator/driver/cadence/pace": nil, "coordinator/site/placement": {"coordinator/witness/registry", "internal/hardware", "internal/util/usertext"},
 	} {
 		if all[core] == nil {
 			t.Errorf("there is no package %s", core)

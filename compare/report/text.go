@@ -9,6 +9,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"colod/internal/util/usertext"
 )
 
 const stamp = "2006-01-02 15:04:05.000"
@@ -273,7 +275,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 			shown = c.Cost.PerHour
 			fmt.Fprintf(tw, "%.1f\t", shown.Count)
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", length(shown.WaitMS), length(shown.StopMS), size(shown.Bytes), Clean(strings.Join(c.Flows, ", "), 80), c.example.name())
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", length(shown.WaitMS), length(shown.StopMS), usertext.FormatFractionalSize(shown.Bytes), Clean(strings.Join(c.Flows, ", "), 80), c.example.name())
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -367,16 +369,4 @@ func length(ms float64) string {
 		}
 	}
 	return fmt.Sprintf("%.0f ms", ms)
-}
-
-func size(n float64) string {
-	for _, u := range []struct {
-		name string
-		n    float64
-	}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}} {
-		if n >= u.n {
-			return fmt.Sprintf("%.1f %s", n/u.n, u.name)
-		}
-	}
-	return fmt.Sprintf("%.0f B", n)
 }

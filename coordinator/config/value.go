@@ -1,7 +1,6 @@
 package config
 
 import (
-	"strconv"
 	"strings"
 	"time"
 
@@ -56,12 +55,7 @@ func (s Size) String() string {
 		// The configuration file refuses a size without a unit.
 		return "0M"
 	}
-	for power := 4; power > 0; power-- {
-		if unit := uint64(1) << (10 * power); uint64(s)%unit == 0 {
-			return strconv.FormatUint(uint64(s)/unit, 10) + "KMGT"[power-1:power]
-		}
-	}
-	return strconv.FormatUint(uint64(s), 10)
+	return usertext.FormatExactSize(uint64(s))
 }
 
 // MarshalText writes the value as it stands in the file.

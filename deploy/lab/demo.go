@@ -18,6 +18,7 @@ import (
 	"colod/deploy/lab/workload/client"
 	"colod/deploy/lab/workload/image"
 	"colod/internal/util/bounded"
+	"colod/internal/util/usertext"
 )
 
 // Client prepares a session of checking clients on the client host.
@@ -319,15 +320,10 @@ func clientLine(reports []client.Report) string {
 }
 
 func bytesText(n int64) string {
-	switch {
-	case n >= 1<<30:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	case n >= 1<<20:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	case n >= 1<<10:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	if n < 1<<10 {
+		return fmt.Sprintf("%d bytes", n)
 	}
-	return fmt.Sprintf("%d bytes", n)
+	return usertext.FormatFractionalSize(float64(n))
 }
 
 // summarise adds up and shows what the clients saw; its error says what was lost.

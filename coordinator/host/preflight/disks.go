@@ -113,10 +113,10 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 		case was != nil && !known && im.size == 0 && !im.device && unwritable != nil:
 			p.Key, p.What, p.Cure = fmt.Sprintf("disks[%d].path", i), unwritable.Error(), AdviseImageDir(filepath.Dir(d.Path))
 		case isThin && known && im.size > 0 && im.size < size && !h.Thin:
-			p.What = fmt.Sprintf("%s could grow by %s, and its file system has %s free", d.Path, formatBytes(size-im.used), formatBytes(free))
+			p.What = fmt.Sprintf("%s could grow by %s, and its file system has %s free", d.Path, usertext.FormatSize(uint64(size-im.used)), usertext.FormatSize(uint64(free)))
 			p.Cure = fmt.Sprintf("an enlargement cannot be taken back, so choose a smaller size, or confirm it: colod disk resize %s %s --disk %d --thin", next.Name, d.Size, i)
 		case isThin:
-			p.What = fmt.Sprintf("the disk has %s, and the file system of %s has %s free", d.Size, filepath.Dir(d.Path), formatBytes(free))
+			p.What = fmt.Sprintf("the disk has %s, and the file system of %s has %s free", d.Size, filepath.Dir(d.Path), usertext.FormatSize(uint64(free)))
 			p.Cure, p.Warning = "the VM is protected while its data fits, and is paused when no host has space", true
 		default:
 			continue
@@ -125,8 +125,6 @@ func (h Host) checkDisks(was, next *config.Pair) (all []Problem) {
 	}
 	return all
 }
-
-func formatBytes(n int64) string { return usertext.FormatSize(uint64(n)) }
 
 // AdviseImageDir says how colod's service gets the right to write in a directory.
 func AdviseImageDir(dir string) string {

@@ -11,6 +11,7 @@ import (
 
 	"colod/coordinator/config"
 	"colod/internal/sys/diskspace"
+	"colod/internal/util/usertext"
 	"colod/qmp/disk"
 )
 
@@ -56,10 +57,10 @@ func (r *Room) Reserve(owner any, p *config.Pair, data []int64) error {
 		}
 		cure := "make room, or use a bigger one"
 		if needs[g.fileSystem] <= g.free {
-			cure = fmt.Sprintf("other copies have reserved %s, so wait for them, or make room", formatBytes(taken))
+			cure = fmt.Sprintf("other copies have reserved %s, so wait for them, or make room", usertext.FormatSize(uint64(taken)))
 		}
 		return fmt.Errorf("disk %d: the copy needs %s more in the file system of %s, which has %s free: %s",
-			g.disk, formatBytes(needs[g.fileSystem]), p.Disks[g.disk].Path, formatBytes(g.free), cure)
+			g.disk, usertext.FormatSize(uint64(needs[g.fileSystem])), p.Disks[g.disk].Path, usertext.FormatSize(uint64(g.free)), cure)
 	}
 	if r.promised == nil {
 		r.promised = map[any][]growth{}

@@ -14,6 +14,7 @@ import (
 
 	"colod/coordinator/witness/registry"
 	"colod/internal/hardware"
+	"colod/internal/util/usertext"
 )
 
 // Needs are what a VM requires of the host of its secondary. Hosts send them to each other.
@@ -81,6 +82,7 @@ func Check(n Needs, f Facts) []string {
 		}
 	}
 	if want := SecondaryMemory(n.Memory); f.MemFree < want {
+		mib := usertext.FormatMiB[uint64]
 		refuse("%s of memory are free of %s, a secondary needs %s (twice the VM's %s and %s)",
 			mib(f.MemFree), mib(f.MemTotal), mib(want), mib(n.Memory), mib(Overhead))
 	}
@@ -152,8 +154,6 @@ func major(version string) (int, bool) {
 	n, err := strconv.Atoi(s)
 	return n, err == nil
 }
-
-func mib(bytes uint64) string { return fmt.Sprintf("%d MiB", bytes>>20) }
 
 // Choose selects the host that is to run the secondary, out of those whose facts are given, and
 // returns the reason for the choice. node is "" if no host can run it. refused has the reason for

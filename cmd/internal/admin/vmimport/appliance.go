@@ -24,6 +24,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"colod/internal/util/lazyre"
+	"colod/internal/util/usertext"
 )
 
 // maxMembers bounds the files of an appliance. Those with most disks in chunks have some thousands.
@@ -357,7 +358,7 @@ func (p *diskFiles) unpack(ctx context.Context, dir string, tell func(done int64
 }
 
 func (p *diskFiles) tooLarge() error {
-	return fmt.Errorf("it has more than %s, which is too much for the capacity in the description: export the VM again", megabytes(p.limit))
+	return fmt.Errorf("it has more than %s, which is too much for the capacity in the description: export the VM again", usertext.FormatMiB(p.limit))
 }
 
 // number reads a number that a description may have written with blanks.

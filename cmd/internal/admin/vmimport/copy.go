@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/usertext"
 )
 
 // Copy writes a whole copy of the image as qcow2 to a new file. The image and its backing files are
@@ -239,7 +240,7 @@ func fits(need, free int64, what, dir string) error {
 	if need <= free {
 		return nil
 	}
-	return fmt.Errorf("%s has %s free, and %s needs %s: choose another directory (--to)", dir, megabytes(free), what, megabytes(need))
+	return fmt.Errorf("%s has %s free, and %s needs %s: choose another directory (--to)", dir, usertext.FormatMiB(free), what, usertext.FormatMiB(need))
 }
 
 // Room is what a qcow2 copy of an image needs, which a VM may use, and what a directory's file
@@ -269,5 +270,3 @@ func (i *Image) room(ctx context.Context, dir string) (need, free int64, err err
 	}
 	return size.Required, free, nil
 }
-
-func megabytes(n int64) string { return fmt.Sprintf("%d MiB", n>>20) }

@@ -12,6 +12,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/site/placement"
 	"colod/internal/util/lazyre"
+	"colod/internal/util/usertext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -127,7 +128,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 	for _, d := range m.Disks {
 		line("  - path: %s", word(d.Path))
 		line("    format: qcow2")
-		line("    size: %s", size(d.Size))
+		line("    size: %s", usertext.FormatExactSize(uint64(d.Size)))
 		if d.Serial != "" {
 			line("    serial: %s", word(d.Serial))
 		}
@@ -189,17 +190,4 @@ func list(all []string) string {
 		quoted[i] = word(s)
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
-}
-
-// size is a number of bytes in the largest unit that says it exactly.
-func size(n int64) string {
-	for _, u := range []struct {
-		shift uint
-		name  string
-	}{{40, "T"}, {30, "G"}, {20, "M"}, {10, "K"}} {
-		if n>>u.shift<<u.shift == n {
-			return fmt.Sprintf("%d%s", n>>u.shift, u.name)
-		}
-	}
-	return fmt.Sprint(n)
 }

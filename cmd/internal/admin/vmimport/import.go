@@ -14,6 +14,7 @@ import (
 
 	"colod/coordinator/host/preflight"
 	"colod/coordinator/host/vmfiles"
+	"colod/internal/util/usertext"
 	"colod/qmp"
 	"colod/qmp/disk"
 )
@@ -78,7 +79,7 @@ func (m *Machine) fillDisk(ctx context.Context, d *Disk) error {
 	}
 	d.files, d.Format, d.Size = img.files, img.Format, (img.Size+1023)&^1023 // the configuration has no smaller unit
 	if d.wanted > 0 && d.wanted < d.Size {
-		return fmt.Errorf("the image has %s, and a disk cannot be made smaller: choose --disk %[1]s or more", size(d.Size))
+		return fmt.Errorf("the image has %s, and a disk cannot be made smaller: choose --disk %[1]s or more", usertext.FormatExactSize(uint64(d.Size)))
 	}
 	d.Size = max(d.Size, d.wanted)
 	if err := d.rejectOldState(); err != nil {
@@ -118,7 +119,7 @@ func (m *Machine) compareCapacity(d *Disk, img *Image) error {
 		return fmt.Errorf("image %s is incomplete: it has %d bytes, and its description says %d; copy it again", d.Title(), img.Size, d.fileSize)
 	default:
 		m.differs("disk %s gets the size of its image, %s, and the description says %s: colod enlarges it if you raise its size",
-			d.Target, megabytes(img.Size), megabytes(d.Size))
+			d.Target, usertext.FormatMiB(img.Size), usertext.FormatMiB(d.Size))
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"colod/internal/sys/sandbox"
+	"colod/internal/util/usertext"
 )
 
 // part is an image that is no file of its own: another one holds it, as an archive does.
@@ -155,7 +156,7 @@ func (w *filler) WriteAt(data []byte, at int64) (int, error) {
 		}
 		if free < spare {
 			return 0, fmt.Errorf("%s has only %s left, and the disk needs more: choose another directory (--to)",
-				filepath.Dir(w.file.Name()), megabytes(free))
+				filepath.Dir(w.file.Name()), usertext.FormatMiB(free))
 		}
 		w.since = 64 << 20
 	}
