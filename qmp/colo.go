@@ -53,10 +53,10 @@ func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
 // decides, not the version.
 func (v *VM) setColoCapabilities(ctx context.Context) error {
 	err := v.setCapabilities(ctx, true, false)
-	if refused(err, "return-path") {
+	if IsRefusedWith(err, "return-path") {
 		return v.setCapabilities(ctx, true, true)
 	}
-	if refused(err, "x-colo") && !refused(err, "return-path") {
+	if IsRefusedWith(err, "x-colo") && !IsRefusedWith(err, "return-path") {
 		return &ColoBrokenError{Version: v.Version(), Seen: "it has no capability x-colo: " + err.Error()}
 	}
 	return err

@@ -62,8 +62,8 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Cause }
 
-// refused reports whether QEMU answered err's command with an error whose text contains part.
-func refused(err error, part string) bool {
+// IsRefusedWith reports whether QEMU answered err's command with an error whose text contains part.
+func IsRefusedWith(err error, part string) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Cause == nil && strings.Contains(e.Desc, part)
 }

@@ -271,6 +271,16 @@ func lookBinary(name string) (string, error) {
 	return filepath.Abs(path)
 }
 
+// StartError is the error of a QEMU that has written messages, and has then failed to start.
+type StartError struct {
+	Err      error
+	Reported string // QEMU's last messages, joined by "; "
+}
+
+func (e *StartError) Error() string { return e.Err.Error() + "; QEMU reported: " + e.Reported }
+
+func (e *StartError) Unwrap() error { return e.Err }
+
 // startError makes a QEMU's failure to start readable: how it ended, what it said.
 func startError(p *process, log string, err error) error {
 	select {
@@ -279,7 +289,7 @@ func startError(p *process, log string, err error) error {
 	default:
 	}
 	if tail := logTail(log); tail != "" {
-		err = fmt.Errorf("%w; QEMU reported: %s", err, tail)
+		err = &StartError{Err: err, Reported: tail}
 	}
 	return err
 }

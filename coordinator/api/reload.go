@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strings"
 )
 
 // ReloadAnswer is the result of reading the configuration file again.
@@ -24,6 +25,13 @@ type ConfigChange struct {
 	// Why the VM is unprotected until it has been copied again; absent if it keeps its protection.
 	NewSecondary string `json:"new_secondary,omitempty"`
 }
+
+// RestartAdvice is in the reason of a change that needs a restart of the daemon. The answer has no
+// code for that, so the text may not change.
+const RestartAdvice = "restart colod"
+
+// NeedsRestart reports whether the reason advises to restart the daemon.
+func (c ConfigChange) NeedsRestart() bool { return strings.Contains(c.Reason, RestartAdvice) }
 
 // Kinds of a ConfigChange.
 const (

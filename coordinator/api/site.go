@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -24,6 +25,13 @@ type Site struct {
 	// Why this may not be the newest description.
 	Problem string `json:"problem,omitempty"`
 }
+
+// WitnessIsSilent begins the problem of a Site whose host cannot reach the witness. The answer has
+// no code for that, so the text may not change.
+const WitnessIsSilent = "the witness does not answer"
+
+// LacksWitness reports whether the answering host could not reach the witness.
+func (s *Site) LacksWitness() bool { return strings.HasPrefix(s.Problem, WitnessIsSilent) }
 
 // Setting is a key that has one value on all hosts, regardless of their configuration files.
 type Setting struct {

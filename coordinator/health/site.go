@@ -203,6 +203,9 @@ var labels = map[string]string{
 	verdict.OneCopy: "one copy", verdict.KeptImages: "kept images", verdict.Pending: "settings pending", verdict.Undone: "settings undone", verdict.NoDetails: "no details", verdict.Drained: "drained",
 }
 
+// ExtendsWord reports whether a verdict with this issue has a label behind its word.
+func ExtendsWord(i verdict.Issue) bool { return labels[i.Code] != "" || i.Level != verdict.Notice }
+
 // summarize orders the issues and removes repetitions. The worst issue that counts (see labels)
 // extends the verdict's word, and may raise its level.
 func summarize(v *verdict.Verdict) *verdict.Verdict {
@@ -214,13 +217,11 @@ func summarize(v *verdict.Verdict) *verdict.Verdict {
 	}
 	slices.SortStableFunc(issues, func(a, b verdict.Issue) int { return b.Level.Rank() - a.Level.Rank() })
 	v.Issues = issues
-	for _, i := range issues {
-		if label := labels[i.Code]; label != "" || i.Level != verdict.Notice {
-			v.Word = fmt.Sprintf("%s, %s", v.Word, cmp.Or(label, "needs attention"))
-			if i.Level.Rank() > v.Level.Rank() {
-				v.Level = i.Level
-			}
-			break
+	if at := slices.IndexFunc(issues, ExtendsWord); at >= 0 {
+		i := issues[at]
+		v.Word = fmt.Sprintf("%s, %s", v.Word, cmp.Or(labels[i.Code], "needs attention"))
+		if i.Level.Rank() > v.Level.Rank() {
+			v.Level = i.Level
 		}
 	}
 	return v

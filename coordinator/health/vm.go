@@ -239,7 +239,7 @@ func (m *vm) judgeService() (all []verdict.Issue) {
 // judgeUnprotected returns the state of an unprotected VM. It prefers the plainest cause: no other
 // host answers. If another host answers, only the primary's reason says why that host has no copy.
 func (m *vm) judgeUnprotected(reason string) verdict.Issue {
-	reason = strings.TrimPrefix(reason, pair.NotProtected)
+	reason, _ = pair.CutNotProtected(reason)
 	advice := "If this lasts, fix that cause. colod then protects the VM again."
 	var lost []string
 	for _, p := range m.lead.Status.Peers {

@@ -1,7 +1,5 @@
 package pair
 
-import "strings"
-
 // This file accepts or refuses operators' requests (Ask). ops.go lists the handler of each
 // operation. A handler named ask... returns why the request is refused, or "" if it has answered
 // the request or queued it for a later answer.
@@ -233,7 +231,7 @@ func (m *Machine) explainBusy() string {
 
 // Describe returns the state and its reason as the end of a refusal.
 func (s State) Describe(reason string) string {
-	if cause, ok := strings.CutPrefix(reason, NotProtected); ok && s == Solo {
+	if cause, ok := CutNotProtected(reason); ok && s == Solo {
 		return "the VM is unprotected, because " + cause
 	}
 	switch s {

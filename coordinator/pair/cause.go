@@ -1,7 +1,5 @@
 package pair
 
-import "strings"
-
 // Cause is the kind of a reason or of an error. Code decides by the cause, and the sentence beside
 // it is for people. The values are sent to other hosts and are part of the API, so none may change.
 //
@@ -51,30 +49,3 @@ func (m *Machine) Cause() Cause {
 
 // replaceReason gives the present state another reason, which names no refused image.
 func (m *Machine) replaceReason(reason string) { m.reason, m.syncing.isImageRefused = reason, false }
-
-// FindStatusCause returns the cause of a VM's state on a host. The witness's registry has a state
-// and its reason without the cause, so the reason's words decide there.
-func FindStatusCause(state, reason string, cause Cause) Cause {
-	switch {
-	case cause != "":
-		return cause
-	case state == Promoting.String() && strings.Contains(reason, CannotStart):
-		return CauseStartFailed
-	case strings.Contains(reason, CannotKeep):
-		return CauseMustKeepImage
-	}
-	return CauseOther
-}
-
-// FindCause returns the cause of a refusal. The words of its reason count only if it has no cause.
-func (m Refused) FindCause(string) Cause {
-	switch {
-	case m.Cause != "":
-		return m.Cause
-	case strings.Contains(m.Reason, CannotKeep):
-		return CauseMustKeepImage
-	case strings.Contains(m.Reason, cannotSetAside):
-		return CauseCannotSetAside
-	}
-	return CauseOther
-}

@@ -1,10 +1,14 @@
 package pair
 
-import "strings"
+import (
+	"strings"
+
+	"colod/internal/hardware"
+)
 
 // This file has the texts that colod recognises in a reason: in the ownership record, in the
-// witness's registry, or in what another host sends. So none of the texts may change. Other code
-// decides by a Cause (cause.go).
+// witness's registry, or in what another host sends. So none of the texts may change. Only this
+// file reads them, and other code decides by what it returns, such as a Cause (cause.go).
 
 // Parts of the reason of a VM's state.
 const (
@@ -40,6 +44,67 @@ func FindKill(reason string) string {
 		}
 	}
 	return ""
+}
+
+// FindStatusCause returns the cause of a VM's state on a host. The witness's registry has a state
+// and its reason without the cause, so the reason's words decide there.
+func FindStatusCause(state, reason string, cause Cause) Cause {
+	switch {
+	case cause != "":
+		return cause
+	case state == Promoting.String() && strings.Contains(reason, CannotStart):
+		return CauseStartFailed
+	case strings.Contains(reason, CannotKeep):
+		return CauseMustKeepImage
+	}
+	return CauseOther
+}
+
+// FindCause returns the cause of a refusal. The words of its reason count only if it has no cause.
+func (m Refused) FindCause(string) Cause {
+	switch {
+	case m.Cause != "":
+		return m.Cause
+	case strings.Contains(m.Reason, CannotKeep):
+		return CauseMustKeepImage
+	case strings.Contains(m.Reason, cannotSetAside):
+		return CauseCannotSetAside
+	}
+	return CauseOther
+}
+
+// CutNotProtected returns why a VM has no secondary, and whether the reason of its state says so.
+// Any other reason is returned whole.
+func CutNotProtected(reason string) (why string, found bool) {
+	return strings.CutPrefix(reason, NotProtected)
+}
+
+// TrimCannotStart returns why QEMU did not start, for a reason whose cause is a start failure.
+func TrimCannotStart(reason string) string { return strings.TrimPrefix(reason, CannotStart+": ") }
+
+// Obstacle is a property of the hosts that keeps a VM unprotected, however long one waits. Hosts
+// send no Cause for it, so only the reason names it.
+type Obstacle uint8
+
+// The obstacles.
+const (
+	NoObstacle       Obstacle = iota
+	ObstacleFeatures          // the other host's processor lacks a feature that the VM uses
+	ObstacleVendor            // the hosts' processors are of different vendors
+	ObstacleNoKVM             // the VM runs without KVM
+)
+
+// FindObstacle returns the obstacle that the reason of a VM's state names.
+func FindObstacle(reason string) Obstacle {
+	switch {
+	case strings.Contains(reason, hardware.LacksFeatures):
+		return ObstacleFeatures
+	case strings.Contains(reason, hardware.VendorRisk):
+		return ObstacleVendor
+	case strings.Contains(reason, NoKVM):
+		return ObstacleNoKVM
+	}
+	return NoObstacle
 }
 
 // ExplainDrained returns the refusal of a request that needs a drained host.

@@ -3,7 +3,6 @@ package pair
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"colod/coordinator/witness"
@@ -75,7 +74,7 @@ type syncStage struct {
 func (st *syncingState) beginStage(step syncStep) {
 	st.syncStage = syncStage{step: step}
 	if st.isImageRefused {
-		st.refusal = strings.TrimPrefix(st.m.reason, NotProtected)
+		st.refusal, _ = CutNotProtected(st.m.reason)
 	}
 }
 

@@ -38,7 +38,7 @@ import (
 var errStopping = errors.New("colod or its host is stopping; colod reads the file at its next start")
 
 // needsRestart is the reason given for changed keys that colod reads only at its start.
-const needsRestart = "this needs systemctl restart colod"
+const needsRestart = "this needs systemctl " + api.RestartAdvice
 
 // Reload reads the configuration file and applies what has changed. Edits of keys that the hosts
 // have in common reach the other hosts too. After an error nothing has changed.

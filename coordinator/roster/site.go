@@ -254,7 +254,7 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
 	var failed *settings.ArbiterError
 	if err := r.commitSite(ctx, settings.Edit{}); errors.As(err, &failed) {
-		s.Problem = "the witness does not answer: " + failed.Err.Error()
+		s.Problem = api.WitnessIsSilent + ": " + failed.Err.Error()
 	} else if err != nil {
 		s.Problem = err.Error()
 	}

@@ -116,7 +116,7 @@ func readStartFailure(d *driver.Driver) (why string, cause pair.Cause) {
 	if cause = pair.Cause(st.Cause); !cause.IsStartFailure() {
 		return "", pair.CauseOther
 	}
-	return strings.TrimPrefix(st.Reason, pair.CannotStart+": "), cause
+	return pair.TrimCannotStart(st.Reason), cause
 }
 
 // lockStart takes the lock that keeps a VM's start and the undo of its settings from running at

@@ -268,7 +268,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 // answer.
 func (l *Lab) whyNotStarted(ctx context.Context) string {
 	st, err := l.nodeStatus(ctx, NodeA)
-	if err != nil || !strings.HasPrefix(st.Reason, pair.CannotStart) {
+	if err != nil || !pair.FindStatusCause(st.State, st.Reason, pair.Cause(st.Cause)).IsStartFailure() {
 		return ""
 	}
 	return st.Reason

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"colod/qmp"
 )
 
 // Changes are recorded in bitmaps of the quorum node, which live in QEMU's memory: one that
@@ -151,7 +153,7 @@ func addBitmap(ctx context.Context, q QMP, node, name string, disabled bool) err
 }
 
 func removeBitmap(ctx context.Context, q QMP, node, name string) error {
-	if err := q.Run(ctx, "block-dirty-bitmap-remove", obj{"node": node, "name": name}, nil); err != nil && !absent(err) && !said(err, "not found") {
+	if err := q.Run(ctx, "block-dirty-bitmap-remove", obj{"node": node, "name": name}, nil); err != nil && !absent(err) && !qmp.IsRefusedWith(err, "not found") {
 		return err
 	}
 	return nil

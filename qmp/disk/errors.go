@@ -24,14 +24,8 @@ var (
 	ErrImage = errors.New("image cannot be used")
 )
 
-// said reports whether QEMU answered err's command with an error whose text contains part.
-func said(err error, part string) bool {
-	var e *qmp.Error
-	return errors.As(err, &e) && e.Cause == nil && strings.Contains(e.Desc, part)
-}
-
 // isRefusal reports whether QEMU has answered err's command with any error.
-func isRefusal(err error) bool { return said(err, "") }
+func isRefusal(err error) bool { return qmp.IsRefusedWith(err, "") }
 
 // absent reports that QEMU refused because what was named is not there.
 func absent(err error) bool {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"colod/internal/util/bounded"
+	"colod/qmp"
 )
 
 // A copy and a comparison give way to the guest in two ways. They keep little under way, because a
@@ -86,7 +87,7 @@ func (g *guestLoad) restCopies(ctx context.Context) error {
 	errs := []error{bounded.Sleep(ctx, loadInterval)}
 	g.look(ctx) // the next interval begins here
 	for _, id := range paused {
-		if err := g.q.Run(ctx, "job-resume", obj{"id": id}, nil); err != nil && !said(err, "cannot accept") {
+		if err := g.q.Run(ctx, "job-resume", obj{"id": id}, nil); err != nil && !qmp.IsRefusedWith(err, "cannot accept") {
 			errs = append(errs, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/internal/util/bounded"
+	"colod/qmp"
 )
 
 // QMP is the monitor of one QEMU; *qmp.Monitor is one.
@@ -93,7 +94,7 @@ func endJob(ctx context.Context, q QMP, id string, force bool) error {
 			return nil
 		case !asked && j.Status != "aborting":
 			asked = true
-			if err := q.Run(ctx, "block-job-cancel", obj{"device": id, "force": force}, nil); err != nil && !absent(err) && !said(err, "cannot accept") {
+			if err := q.Run(ctx, "block-job-cancel", obj{"device": id, "force": force}, nil); err != nil && !absent(err) && !qmp.IsRefusedWith(err, "cannot accept") {
 				return fmt.Errorf("end job %s: %w", id, err)
 			}
 		}

@@ -77,7 +77,7 @@ func (l *Layout) syncOverlays(ctx context.Context, q QMP) error {
 		err := q.Run(ctx, "block-dirty-bitmap-add", obj{
 			"node": nodeActive(i), "name": closeMark, "persistent": true, "disabled": true, "granularity": 1 << 30,
 		}, nil)
-		if !said(err, "already exists") {
+		if !qmp.IsRefusedWith(err, "already exists") {
 			errs = append(errs, err)
 		}
 		// QEMU has the overlays' tables in its own memory. It still skips the file's flush here, so

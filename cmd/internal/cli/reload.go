@@ -61,10 +61,10 @@ The exit status is 1 if a change is not applied. Its line says why, and what to 
 // warnOfRestart qualifies the advice to restart colod, because a new daemon lets no VM send without
 // the witness.
 func (c *cli) warnOfRestart(ctx context.Context, changes []api.ConfigChange) {
-	if !slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return strings.Contains(c.Reason, "restart colod") }) {
+	if !slices.ContainsFunc(changes, api.ConfigChange.NeedsRestart) {
 		return
 	}
-	if site, err := c.client().Site(ctx); err == nil && strings.HasPrefix(site.Problem, "the witness does not answer") {
+	if site, err := c.client().Site(ctx); err == nil && site.LacksWitness() {
 		fmt.Fprintln(c.err, "warning: the witness does not answer. After a restart, the VMs of this host are cut off until colod reaches it")
 	}
 }

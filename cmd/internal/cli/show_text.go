@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/api/verdict"
 	"colod/coordinator/config"
+	"colod/coordinator/health"
 	"colod/internal/util/termsafe"
 	"colod/internal/util/usertext"
 )
@@ -49,7 +50,7 @@ func printVM(w io.Writer, vm *shownVM) {
 	s, p := &sheet{w: w}, &vm.Status
 	v := p.Verdict
 	title := p.Pair + ": " + v.Word
-	if !v.Since.IsZero() && !strings.Contains(v.Word, ",") { // Since is that of the state, not of what follows it
+	if !v.Since.IsZero() && !slices.ContainsFunc(v.Issues, health.ExtendsWord) { // Since is that of the state, not of what follows it
 		title += " for " + display.FormatAge(v.Since)
 	}
 	fmt.Fprintln(w, termsafe.Line(title))

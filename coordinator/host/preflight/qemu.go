@@ -34,13 +34,12 @@ func (h Host) tryQEMU(ctx context.Context, p *config.Pair, accel qmp.Accel, firm
 	if err == nil {
 		return nil
 	}
-	_, said, spoke := strings.Cut(err.Error(), "QEMU reported: ")
-	said, _, _ = strings.Cut(said, " (command line in ")
-	isInconclusive := !spoke || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrVMDied)
+	failure, hasReport := errors.AsType[*qmp.StartError](err)
+	isInconclusive := !hasReport || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrVMDied)
 	if isInconclusive {
 		return []Problem{{Key: "vm.qemu", What: "the machine could not be tried: " + termsafe.Foreign(err.Error()), Warning: true}}
 	}
-	return []Problem{explainRefusal(&p.VM, said)}
+	return []Problem{explainRefusal(&p.VM, failure.Reported)}
 }
 
 // launchPaused starts a paused QEMU for the VM, and ends it again. It returns what QEMU names as

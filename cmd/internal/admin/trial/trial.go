@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -380,18 +379,18 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 				}
 			}
 		}
-		if strings.Contains(why, hardware.LacksFeatures) {
-			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, pair.NotProtected),
+		cause, isUnprotected := pair.CutNotProtected(why)
+		switch pair.FindObstacle(why) {
+		case pair.ObstacleFeatures:
+			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected: " + cause,
 				Cure: "The trial has the processor of this host's first VM. Set vm.cpu of that VM to a model that both hosts have."}})
 			return nil, errFound
-		}
-		if strings.Contains(why, hardware.VendorRisk) {
+		case pair.ObstacleVendor:
 			r.found([]Obstacle{{Name: "processor", Bad: true, What: "The VM is not protected, because " + hardware.VendorRisk + ".",
 				Cure: "The trial has the processor of this host's first VM. For that VM, " + hardware.VendorCure + "."}})
 			return nil, errFound
-		}
-		if strings.Contains(why, pair.NoKVM) { // it will not be protected by waiting
-			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + strings.TrimPrefix(why, pair.NotProtected),
+		case pair.ObstacleNoKVM:
+			r.found([]Obstacle{{Name: "kvm", Bad: true, What: "The VM is not protected: " + cause,
 				Cure: "Enable virtualisation in the firmware of both hosts, or nested virtualisation if they are virtual machines. colod doctor shows more."}})
 			return nil, errFound
 		}
@@ -399,7 +398,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 			r.step("protected: host %s runs the primary, host %s the secondary", t.Nodes[0].Pair.Speaker, t.Nodes[0].Pair.Standby)
 			return t, nil
 		}
-		if why != last && strings.HasPrefix(why, pair.NotProtected) { // the others repeat its own steps
+		if why != last && isUnprotected { // the others repeat its own steps
 			r.Say(why)
 			last = why
 		}
