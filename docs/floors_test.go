@@ -1,39 +1,57 @@
 package docs
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// floors has the folders of each floor of the architecture, from the bottom up.
+// floors has the parts of colod, from the bottom up. A part is a folder with all packages in it. It
+// imports only its own packages and parts of lower floors. docs/dev/architecture.md has the same
+// order.
 var floors = [][]string{
-	{
-		"internal/certs", "internal/checkpoint", "internal/disk", "internal/fallback", "internal/frame",
-		"internal/hardware", "internal/sys", "internal/util", "internal/vmid",
-	},
-	{"compare"},
-	{"proxy", "qmp", "netfilter"},
-	{"coordinator", "internal/site", "internal/divergence"},
+	{"internal"},
+	{"compare", "netfilter", "qmp"},
+	{"proxy"},
+
+	{"coordinator/witness"},
+	{"coordinator/pair", "coordinator/config"},
+	{"coordinator/api"},
+	{"coordinator/site"},
+	{"coordinator/host"},
+	{"coordinator/peer"},
+	{"coordinator/health"},
+	{"coordinator/driver", "coordinator/trial"},
+	{"coordinator/roster"},
+	{"coordinator/server", "coordinator/client"},
+	{daemonRoot, "coordinator/sim"},
+
 	{"deploy/lab"},
-	{"cmd", "bench", "deploy", "docs"},
+	{"cmd", "bench", "deploy"},
 }
 
 const (
-	// testHelpers is the one folder outside the floors. Only tests, test doubles and benchmarks use
-	// it.
+	// daemonRoot is the one part that has a single package. Each folder in it needs its own floor.
+	daemonRoot = "coordinator"
+	// testHelpers is the folder that only tests, test doubles and benchmarks use.
 	testHelpers = "internal/test"
-	// maxImportsOutOfInternal bounds the imports from internal/ to the other top-level folders.
-	maxImportsOutOfInternal = 30
 )
 
 func isBelow(name, folder string) bool { return strings.HasPrefix(name+"/", folder+"/") }
 
-// findFloor returns the number of a package's floor, from 1, or 0 if the package is on none.
-func findFloor(name string) int {
-	return 1 + slices.IndexFunc(floors, func(folders []string) bool {
-		return slices.ContainsFunc(folders, func(folder string) bool { return isBelow(name, folder) })
-	})
+// findPart returns the innermost part that has a package, and the number of its floor, from 1. The
+// number is 0 if the package is in no part.
+func findPart(name string) (part string, floor int) {
+	for part = name; part != "."; part = path.Dir(part) {
+		if part == daemonRoot && name != daemonRoot {
+			break
+		}
+		if i := slices.IndexFunc(floors, func(parts []string) bool { return slices.Contains(parts, part) }); i >= 0 {
+			return part, i + 1
+		}
+	}
+	return "", 0
 }
 
 // mayUseTestHelpers is true for the helpers themselves, for test doubles and for benchmarks.
@@ -41,28 +59,23 @@ func mayUseTestHelpers(name string) bool {
 	return strings.Contains(name+"/", "test/") || isBelow(name, "bench")
 }
 
-// TestFloors: each package is on a floor, and imports nothing from a higher one.
+// TestFloors: each package is in a part, and imports no other part of the same or a higher floor.
+// Tests may import any package.
 func TestFloors(t *testing.T) {
-	outOfInternal := 0
 	for name, p := range packages(t) {
-		floor := findFloor(name)
-		if floor == 0 && !isBelow(name, testHelpers) {
+		part, floor := findPart(name)
+		if floor == 0 {
 			t.Errorf("%s is on no floor: move it, or add its folder to floors", name)
+			continue
 		}
 		for _, imported := range p.imports {
-			if floor > 0 && findFloor(imported) > floor {
-				t.Errorf("%s imports %s, which is on a higher floor", name, imported)
+			if other, otherFloor := findPart(imported); other != part && otherFloor >= floor {
+				t.Errorf("%s imports %s, but %s is not below %s", name, imported, other, part)
 			}
 			if isBelow(imported, testHelpers) && !mayUseTestHelpers(name) {
 				t.Errorf("%s imports the test helper %s", name, imported)
 			}
-			if isBelow(name, "internal") && !isBelow(imported, "internal") {
-				outOfInternal++
-			}
 		}
-	}
-	if outOfInternal > maxImportsOutOfInternal {
-		t.Errorf("%d imports leave internal/, want at most %d", outOfInternal, maxImportsOutOfInternal)
 	}
 }
 
@@ -70,16 +83,24 @@ func TestFloors(t *testing.T) {
 func TestPureCores(t *testing.T) {
 	all := packages(t)
 	for core, may := range map[string][]string{
-		"coordinator/pair":                    {"coordinator/witness", "internal/hardware", "coordinator/pair/identity", "coordinator/witness/rollcall", "coordinator/pair/restart", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership"},
+		"compare":        {"internal/frame"},
+		"proxy/inputlog": {"internal/frame", "compare"},
+		"proxy/seqadj":   {"internal/frame", "compare"},
+
+		"coordinator/pair": {
+			"coordinator/pair/identity", "coordinator/pair/internal/coldstart", "coordinator/pair/internal/ownership",
+			"coordinator/pair/restart", "coordinator/witness", "coordinator/witness/rollcall", "internal/hardware",
+		},
+		"coordinator/pair/identity":           {"internal/vmid"},
 		"coordinator/pair/internal/coldstart": {"coordinator/pair/internal/ownership"},
 		"coordinator/pair/internal/ownership": {"coordinator/witness", "coordinator/pair/identity"},
-		"internal/hardware":                   {"internal/util/lazyre"},
-		"coordinator/witness/rollcall":        nil,
 		"coordinator/pair/restart":            nil,
-		"coordinator/pair/identity":           {"internal/vmid"},
+		"coordinator/witness/rollcall":        nil,
+		"internal/hardware":                   {"internal/util/lazyre"},
 
-		"compare": {"internal/frame"}, "proxy/seqadj": {"internal/frame", "compare"},
-		"proxy/inputlog": {"internal/frame", "compare"}, "coordinator/driver/cadence/mode": nil, "coordinator/driver/cadence/pace": nil, "coordinator/site/placement": {"coordinator/witness/registry", "internal/hardware", "internal/util/usertext"},
+		"coordinator/driver/cadence/mode": nil,
+		"coordinator/driver/cadence/pace": nil,
+		"coordinator/site/placement":      {"internal/hardware"},
 	} {
 		if all[core] == nil {
 			t.Errorf("there is no package %s", core)
