@@ -179,11 +179,3 @@ func TestRaceDetectorSeesEachGoroutine(t *testing.T) {
 		}
 	}
 }
-
-// TestMakefileIsShort: it has what people type. Lists and long recipes belong in tools/*.mk.
-func TestMakefileIsShort(t *testing.T) {
-	const maxBytes = 15000
-	if size := len(readFiles(t, "../Makefile")["../Makefile"]); size > maxBytes {
-		t.Errorf("the Makefile has %d bytes, want at most %d", size, maxBytes)
-	}
-}

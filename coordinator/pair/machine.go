@@ -51,8 +51,7 @@ type Machine struct {
 	role   Role
 	reason string
 
-	// Parts. Each keeps one kind of knowledge, and does not know Machine
-	// (TestOnlyHandlersKnowMachine).
+	// Parts. Each keeps one kind of knowledge, and does not know Machine.
 	out      outbox
 	clock    clock
 	owner    ownership.Tracker
