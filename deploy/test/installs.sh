@@ -10,7 +10,7 @@ trap 'rm -rf "$tmp"' EXIT
 failed=0
 fail() { echo "installs.sh: $*" >&2; failed=1; }
 
-grep -rhoE --include='*.md' --include='*.go' --exclude='*_test.go' 'apt(-get)? install [-a-z0-9. ]+' README.md docs deploy/ansible internal cmd qmp |
+grep -rhoE --include='*.md' --include='*.go' --exclude='*_test.go' 'apt(-get)? install [-a-z0-9. ]+' README.md docs deploy/ansible deploy/lab cmd compare coordinator internal qmp |
 	sed 's/\. .*//; s/ \.$//' | sort -u >"$tmp/commands"
 [[ $(wc -l <"$tmp/commands") -gt 4 ]] || fail "no commands were found"
 
