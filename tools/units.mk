@@ -27,8 +27,8 @@ RUN_UNITS = RECEIPTS='$(RECEIPTS)' ONLY='$(ONLY)' REQUIRE='$(REQUIRE)' FOR='$(FO
 race/coordinator-1: TO_RACE = -run '^Test[A-Q]' ./coordinator
 race/coordinator-2: TO_RACE = -run '^(Test[^A-Q]|[^T])' ./coordinator
 race/parts: TO_RACE = $(filter ./coordinator/%,$(RACED))
-race/internal: TO_RACE = $(filter ./internal/% ./cmd/internal/%,$(RACED))
-race/others: TO_RACE = $(filter-out ./coordinator% ./internal/% ./cmd/internal/%,$(RACED))
+race/internal: TO_RACE = $(filter ./internal/% ./cmd/internal/% ./deploy/lab%,$(RACED))
+race/others: TO_RACE = $(filter-out ./coordinator% ./internal/% ./cmd/internal/% ./deploy/lab%,$(RACED))
 $(RACE_UNITS) race/internal: setup-test
 	CGO_ENABLED=1 $(call test_concurrent,-race) $(TO_RACE)
 race/witness: setup-test
