@@ -91,7 +91,7 @@ type schemas struct {
 func newSchemas(t *testing.T) *schemas {
 	t.Helper()
 	s := &schemas{names: map[reflect.Type]string{}, done: map[string]string{}, docs: map[string]string{}}
-	for _, dir := range []string{"api", "config", "health/metrics", "witness/registry", "site/placement", "peer/heartbeat", "../internal/fallback", "../compare/report", "../internal/vmid", "site/hostapi", "site/hostapi", "health/timeline", "api/verdict"} {
+	for _, dir := range []string{"api", "config", "health/metrics", "witness/registry", "site/placement", "peer/heartbeat", "../internal/fallback", "../compare/report", "../internal/vmid", "site/hostapi", "health/timeline", "api/verdict"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		must.OK(t, err)
 		for _, f := range files {

@@ -2,7 +2,8 @@ package api
 
 import "colod/compare/report"
 
-// The methods of Client take these types of an internal package, which other modules cannot import.
+// The methods of Client take these types of package report. Other programs should use the aliases,
+// because that package may move.
 type (
 	// Report describes one divergence between the output of the primary and that of the secondary.
 	// docs/reference/report-schema.json documents its fields.

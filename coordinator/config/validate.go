@@ -175,7 +175,7 @@ func (ck checker) arbiter(a Arbiter) {
 
 var prefixForm = lazyre.New(`^(/[A-Za-z0-9._-]+)+/?$`)
 
-// maxEndpoints is as in package arbiter/etcd.
+// maxEndpoints is as in package witness/etcd.
 const maxEndpoints = 16
 
 func (ck checker) etcd(e *EtcdArbiter) {
