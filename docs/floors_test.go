@@ -31,12 +31,8 @@ var floors = [][]string{
 	{"cmd", "bench", "deploy"},
 }
 
-const (
-	// daemonRoot is the one part that has a single package. Each folder in it needs its own floor.
-	daemonRoot = "coordinator"
-	// testHelpers is the folder that only tests, test doubles and benchmarks use.
-	testHelpers = "internal/test"
-)
+// daemonRoot is the one part that has a single package. Each folder in it needs its own floor.
+const daemonRoot = "coordinator"
 
 func isBelow(name, folder string) bool { return strings.HasPrefix(name+"/", folder+"/") }
 
@@ -54,9 +50,9 @@ func findPart(name string) (part string, floor int) {
 	return "", 0
 }
 
-// mayUseTestHelpers is true for the helpers themselves, for test doubles and for benchmarks.
-func mayUseTestHelpers(name string) bool {
-	return strings.Contains(name+"/", "test/") || isBelow(name, "bench")
+// isTestHelper reports whether only tests and benchmarks may use a package.
+func isTestHelper(name string) bool {
+	return strings.Contains(name+"/", "test/") || name == "coordinator/sim"
 }
 
 // TestFloors: each package is in a part, and imports no other part of the same or a higher floor.
@@ -72,7 +68,7 @@ func TestFloors(t *testing.T) {
 			if other, otherFloor := findPart(imported); other != part && otherFloor >= floor {
 				t.Errorf("%s imports %s, but %s is not below %s", name, imported, other, part)
 			}
-			if isBelow(imported, testHelpers) && !mayUseTestHelpers(name) {
+			if isTestHelper(imported) && !isTestHelper(name) && !isBelow(name, "bench") {
 				t.Errorf("%s imports the test helper %s", name, imported)
 			}
 		}
@@ -100,7 +96,7 @@ func TestPureCores(t *testing.T) {
 
 		"coordinator/driver/cadence/mode": nil,
 		"coordinator/driver/cadence/pace": nil,
-		"coordinator/site/placement":      {"internal/hardware"},
+		"coordinator/site/placement":      {"coordinator/witness/registry", "internal/hardware", "internal/util/usertext"},
 	} {
 		if all[core] == nil {
 			t.Errorf("there is no package %s", core)

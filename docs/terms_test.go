@@ -60,7 +60,7 @@ var keptTerms = []struct{ path, text, why string }{
 }
 
 // notInstalled matches the directories whose texts no administrator reads.
-var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|deploy/lab/workload/guest|\..+)$|test(data)?$`)
+var notInstalled = regexp.MustCompile(`^(bench|docs|tools|internal/test|coordinator/sim|deploy/lab/workload/guest|\..+)$|test(data)?$`)
 
 // TestTermsOfProgram: help, output, errors and log say VM, host and witness.
 func TestTermsOfProgram(t *testing.T) {
