@@ -1240,7 +1240,7 @@ var pages = []page{
 		}},
 		{"proxy/solo.go", []fault{
 			{"mute-leaves-kernel-open", "TestMuteClosesTheKernelPath", "blocking output includes the kernel's path",
-				"err := p.setMode(Mute)", "err := error(nil)"},
+				"err := p.setMode(netfilter.Mute)", "err := error(nil)"},
 		}},
 		{"netfilter/rules_linux.go", []fault{
 			{"filter-no-drop", "TestMixedForms", "a closed hook has the blocking filter",
