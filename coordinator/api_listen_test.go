@@ -22,8 +22,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestSetListen starts, moves and ends the API over TLS of a running node, which lets a token of
-// the site in.
+// TestSetListen starts, moves and ends the API over TLS on a running host. That API accepts a token
+// of the site.
 func TestSetListen(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -15,8 +15,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestArbiterTakesNoWrites: an arbiter that can be read and not written is found while the pair is
-// well, and named with the cure in status, log and metrics.
+// TestArbiterTakesNoWrites: a witness that can be read but not written is noticed while the VM is
+// still protected. The status, the log and the metrics name the problem and its fix.
 func TestArbiterTakesNoWrites(t *testing.T) {
 	need.Root(t)
 	t.Parallel()

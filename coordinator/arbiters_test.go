@@ -15,9 +15,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestTwoArbiters: nodes that are configured with two arbiters never run the guest both, whatever
-// record the wrong one holds, and do not protect it together. Once the configuration is corrected
-// they do.
+// TestTwoArbiters: two hosts that are configured with different witnesses never both run the VM,
+// whatever record the wrong witness holds, and do not protect it together. They protect it once the
+// configuration is corrected.
 func TestTwoArbiters(t *testing.T) {
 	t.Parallel()
 	for name, stale := range map[string]arbiter.Record{
@@ -76,8 +76,8 @@ func TestTwoArbiters(t *testing.T) {
 	}
 }
 
-// TestReplacedArbiter: the record is lost with the arbiter that kept it. The guest lives on,
-// wherever it runs, once the operator has removed what the nodes remember of that arbiter.
+// TestReplacedArbiter: the ownership record is lost together with its witness. The VM keeps running
+// on its host, once the operator has removed what the hosts have stored about that witness.
 func TestReplacedArbiter(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

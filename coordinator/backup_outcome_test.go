@@ -7,8 +7,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestBackupOutcomeIsShared: the other node learns of a success, but not of a failure. A success
-// clears its own failure only if both are about the same directory.
+// TestBackupOutcomeIsShared: the other host learns of a successful backup, but not of a failed one.
+// The success clears that host's own failure only if both are about the same directory.
 func TestBackupOutcomeIsShared(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -30,7 +30,7 @@ import (
 // preambleSize is what a connection begins with, before TLS.
 const preambleSize = 16
 
-// issued makes the certificate of a node, with any validity.
+// issued makes the certificate of a host, with any validity.
 func issued(t *testing.T, ca *certs.Authority, name string, from, to time.Time) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -43,7 +43,8 @@ func issued(t *testing.T, ca *certs.Authority, name string, from, to time.Time) 
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// writeTrust makes the files of a node, with a certificate of from and the authorities trust.
+// writeTrust writes the certificate files of a host. The authority from issues its certificate, and
+// the host trusts the authorities in trust.
 func (p *testPair) writeTrust(node string, from *certs.Authority, trust ...*certs.Authority) {
 	p.T.Helper()
 	p.WriteCerts(node, node, from)
@@ -54,7 +55,7 @@ func (p *testPair) writeTrust(node string, from *certs.Authority, trust ...*cert
 	must.OK(p.T, os.WriteFile(filepath.Join(p.Dir, node, "tls", "ca.pem"), all, 0o600))
 }
 
-// writeIssued gives a node a certificate that issued has made.
+// writeIssued gives a host a certificate that issued has made.
 func (p *testPair) writeIssued(node string, c tls.Certificate) {
 	p.T.Helper()
 	key, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
@@ -64,9 +65,9 @@ func (p *testPair) writeIssued(node string, c tls.Certificate) {
 	}
 }
 
-// TestRefusedCertificates: a node whose certificate has expired, is of another
-// authority or of another node is refused, whichever of the two connects, and
-// both sides have a sentence that says why.
+// TestRefusedCertificates: a host is refused if its certificate has expired, is from another
+// authority, or belongs to another host. That holds whichever host connects, and both sides log the
+// reason.
 func TestRefusedCertificates(t *testing.T) {
 	t.Parallel()
 	foreign, err := certs.NewAuthority("foreign", time.Hour)
@@ -77,9 +78,9 @@ func TestRefusedCertificates(t *testing.T) {
 		foreign    bool
 		node       string
 		from, to   time.Time
-		dialed     string // what the node that is connected to logs
+		dialed     string // what the host that accepts the connection logs
 		dialer     string // what the refused one is told then
-		dials      string // what the node that connects logs
+		dials      string // what the host that connects logs
 		refusedOne string // what the refused one is told then
 	}{
 		{
@@ -113,7 +114,7 @@ func TestRefusedCertificates(t *testing.T) {
 			trusted.AddCert(p.CA.Cert)
 			bad := issued(t, ca, c.node, c.from, c.to)
 
-			// Node a connects to b's address, where the bad certificate answers.
+			// Host a connects to b's address, where the bad certificate answers.
 			ln, err := net.Listen("tcp", p.Addr["b"])
 			must.OK(t, err)
 			defer ln.Close()
@@ -145,7 +146,7 @@ func TestRefusedCertificates(t *testing.T) {
 			})
 			ln.Close()
 
-			// The bad certificate connects to node a.
+			// A client with the bad certificate connects to host a.
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			raw, err := peer.Dial(ctx, p.Addr["a"], peer.ClassCtl, false)
@@ -203,8 +204,9 @@ func TestAuthorityReplaced(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestUnusableCertificatesInStatus: a node runs on with its old certificates when the new files
-// cannot be used, and starts with them. Its status says so until the files are repaired.
+// TestUnusableCertificatesInStatus: a host keeps running with its old certificates when the new
+// files cannot be used, and also starts with the old ones. Its status says so until the files are
+// repaired.
 func TestUnusableCertificatesInStatus(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
@@ -233,8 +235,8 @@ func TestUnusableCertificatesInStatus(t *testing.T) {
 	must.Come(t, "files that can be used", is("ok", ""))
 }
 
-// TestExpiresWhileProtected: a pair stays protected when a certificate expires. When the guest has
-// to be copied again, the primary's status says which certificate to renew, and that helps.
+// TestExpiresWhileProtected: a VM stays protected when a certificate expires. When the VM has to be
+// copied again, the primary's status says which certificate to renew, and the renewal helps.
 func TestExpiresWhileProtected(t *testing.T) {
 	need.Time(t)
 	p := newTestPair(t)
@@ -258,8 +260,8 @@ func TestExpiresWhileProtected(t *testing.T) {
 }
 
 // TestStartWithUntimelyCertificate: a host's clock is wrong when colod starts, or nobody has
-// renewed the certificate. The guest runs all the same, and the status names the cure. With a good
-// certificate it is protected.
+// renewed the certificate. The VM runs anyway, and the status names the fix. With a valid
+// certificate the VM is protected.
 func TestStartWithUntimelyCertificate(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -22,7 +22,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// open opens the console of the pair through a node, as soon as there is a primary.
+// open opens the VM's console through a host, as soon as there is a primary.
 func (p *testPair) open(through string, recent int, after api.ConsolePlace) *api.Console {
 	p.T.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
@@ -49,8 +49,9 @@ func printed(t *testing.T, c io.Reader, text string) string {
 	return string(all)
 }
 
-// TestConsole: the console is that of the primary through either node; many see the same and may
-// type; it ends with the primary, and goes on at the new one with what was printed since.
+// TestConsole: either host shows the primary's console. Several viewers see the same text, and may
+// type. The console ends with the primary, and continues on the new primary with what was printed
+// since.
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -75,7 +76,7 @@ func TestConsole(t *testing.T) {
 			}
 		}
 	}
-	// What was typed is known to both guests soon.
+	// What was typed soon reaches both copies.
 	p.await("a", "a checkpoint for what was typed", func(s api.PairStatus) bool { return s.Checkpoints.Reasons["console input"] > 0 })
 
 	must.OK(t, p.VM("b").Print("printed as secondary\n"))

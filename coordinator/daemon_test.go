@@ -54,12 +54,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// testPair is the nodes of a site.
+// testPair is the hosts of a site.
 type testPair struct {
 	*platformtest.Site
 	nodes    map[string]*testNode
-	bare     bool           // nodes can crash
-	hostEnds atomic.Bool    // nodes that are stopped are stopped together with their hosts
+	bare     bool           // hosts can crash
+	hostEnds atomic.Bool    // a daemon that is stopped sees its whole host shut down
 	arbiter  roster.Witness // nil: the configured one
 }
 
@@ -95,8 +95,8 @@ func (n *testNode) notify(s string) {
 	}
 }
 
-// stick keeps the pair's loop from going on after the next change of state. begun is closed when it
-// stands still.
+// stick blocks the loop of a VM's driver at the next change of state. begun is closed when the loop
+// is blocked.
 func (n *testNode) stick(pair string) (begun <-chan struct{}, goOn func()) {
 	w := &stuckWord{about: "STATUS=VM " + pair + " ", begun: make(chan struct{}), end: make(chan struct{})}
 	n.stuck.Store(w)
@@ -114,7 +114,7 @@ func newTestPair(t *testing.T) *testPair {
 	return p
 }
 
-// newProtectedPair is the nodes a and b, which protect the guest that runs on a.
+// newProtectedPair starts the hosts a and b, which protect the VM that runs on a.
 func newProtectedPair(t *testing.T) *testPair {
 	t.Helper()
 	p := newTestPair(t)
@@ -124,7 +124,7 @@ func newProtectedPair(t *testing.T) *testPair {
 	return p
 }
 
-// start runs a node; the platform of an earlier run of it is kept.
+// start runs a host's daemon. The fake QEMUs of its earlier run are kept.
 func (p *testPair) start(name string) *testNode {
 	p.T.Helper()
 	n := p.prepare(name)
@@ -132,7 +132,7 @@ func (p *testPair) start(name string) *testNode {
 	return n
 }
 
-// prepare makes what a node needs; launch runs it.
+// prepare makes what a host's daemon needs, and launch runs that daemon.
 func (p *testPair) prepare(name string) *testNode {
 	p.T.Helper()
 	cfg := p.Config(name)
@@ -195,7 +195,7 @@ func (p *testPair) crash(name string) {
 // patience bounds every wait for a condition.
 const patience = 30 * time.Second
 
-// await waits until the node's pair fulfils the condition.
+// await waits until the VM's status on a host fulfils the condition.
 func (p *testPair) await(name, what string, cond func(api.PairStatus) bool) api.PairStatus {
 	p.T.Helper()
 	n := p.nodes[name]
@@ -431,7 +431,7 @@ func TestTornRecord(t *testing.T) {
 
 func TestWrongCertificates(t *testing.T) {
 	t.Parallel()
-	// A node whose own certificate is another's does not start.
+	// A host that has another host's certificate does not start.
 	p := newTestPair(t)
 	p.WriteCerts("a", "z", p.CA)
 	cfg := p.Config("a")
@@ -441,7 +441,7 @@ func TestWrongCertificates(t *testing.T) {
 		t.Errorf("start with the certificate of z: %v", err)
 	}
 
-	// A peer of another authority is refused, and the pair stays unprotected.
+	// A host with a certificate from another authority is refused, and the VM stays unprotected.
 	p.WriteCerts("a", "a", p.CA)
 	foreign, err := certs.NewAuthority("foreign", time.Hour)
 	must.OK(t, err)
@@ -456,7 +456,7 @@ func TestWrongCertificates(t *testing.T) {
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	// Both nodes show the cause in the status, not only in the log.
+	// Both hosts show the cause in the status, not only in the log.
 	p.await("a", "the cause", func(s api.PairStatus) bool {
 		return s.State == "solo" && !s.Peer.Up && strings.Contains(s.Peer.Error, "both need the same tls.ca")
 	})
@@ -477,7 +477,7 @@ func TestSecondDaemonIsRefused(t *testing.T) {
 	p.awaitState("a", "solo", "speaker") // undisturbed
 }
 
-// TestStrangers: whatever connects to the node's port, service goes on.
+// TestStrangers: the service continues, whatever connects to the host's port.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -553,7 +553,8 @@ func (c *awayArbiter) ExchangeSigns(ctx context.Context, from, to string, sign [
 	return c.File.ExchangeSigns(ctx, from, to, sign)
 }
 
-// TestArbiterAway: a node that lost its peer is silent until it has won the record.
+// TestArbiterAway: a host that has lost the other host blocks the VM's output until it has won the
+// ownership record.
 func TestArbiterAway(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -17,8 +17,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// startEtcd starts a real etcd of one member for the pair, and makes it the
-// arbiter of its nodes. prepare runs before.
+// startEtcd starts a real etcd with one member, and makes it the witness of the site's hosts. Call
+// it before prepare.
 func (p *testPair) startEtcd() *etcd.Cluster {
 	need.Programs(p.T, "etcd")
 	p.T.Helper()
@@ -47,9 +47,9 @@ func (p *testPair) startEtcd() *etcd.Cluster {
 	return c
 }
 
-// TestEtcd: the record in a real etcd; a node starts while it is away, a
-// protected pair goes on without it, and who loses its peer then is mute
-// until etcd is back.
+// TestEtcd keeps the ownership record in a real etcd. While etcd is unreachable, a host starts and
+// a protected VM keeps running. A host that loses the other host then blocks the VM's output until
+// etcd is back.
 func TestEtcd(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -10,8 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestVMThatKVMCannotRun: QEMU reports it with the same STOP as a pause, and the other node's copy
-// takes over.
+// TestVMThatKVMCannotRun: QEMU reports that fault with the same STOP as a pause, and the other
+// host's copy takes over.
 func TestVMThatKVMCannotRun(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -23,7 +23,8 @@ func TestVMThatKVMCannotRun(t *testing.T) {
 	}
 }
 
-// TestCrashedGuest: status and events name it, and a reboot starts the guest again.
+// TestCrashedGuest: the status and the events name a crash of the VM's operating system, and a
+// reboot starts the VM again.
 func TestCrashedGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -49,8 +50,8 @@ func TestCrashedGuest(t *testing.T) {
 	}
 }
 
-// TestRebootOfACrashedGuest: both copies crash, and the guest is reset and stays protected. What it
-// printed last is kept. If only the primary's copy crashes, the other one takes over.
+// TestRebootOfACrashedGuest: if both copies crash, the VM is reset and stays protected. Its last
+// output on the console is kept. If only the primary crashes, the secondary takes over.
 func TestRebootOfACrashedGuest(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

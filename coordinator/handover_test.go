@@ -8,7 +8,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// endHost ends a node as the shutdown of its host does: what colod has left is killed.
+// endHost ends a daemon as the shutdown of its host does: a QEMU that colod has left is killed.
 func (p *testPair) endHost(name string) {
 	p.T.Helper()
 	p.hostEnds.Store(true)
@@ -19,8 +19,8 @@ func (p *testPair) endHost(name string) {
 	}
 }
 
-// TestHostEnds: a guest outlives the planned end of the host on which clients reach it, and is
-// protected again when that is back. A stop of colod alone leaves it where it is.
+// TestHostEnds: a VM survives the planned shutdown of its primary's host, and is protected again
+// when that host is back. If only colod is stopped, the VM stays where it is.
 func TestHostEnds(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -43,8 +43,8 @@ func TestHostEnds(t *testing.T) {
 	}
 }
 
-// TestHostOfLoneGuestEnds: a guest that no other node can take shuts itself down, and is started
-// again with its host.
+// TestHostOfLoneGuestEnds: a VM that no other host can take is shut down, and is started again with
+// its host.
 func TestHostOfLoneGuestEnds(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -64,8 +64,8 @@ func TestHostOfLoneGuestEnds(t *testing.T) {
 	}
 }
 
-// TestHandOver: asked for before colod is stopped, as the service for it does, the handover is over
-// with the answer, and the node takes no guest any more.
+// TestHandOver asks for the handover before colod is stopped, as colod-handover.service does. The
+// handover has finished when the answer comes, and the host then accepts no VM.
 func TestHandOver(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -10,8 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDamagedHistory: a node whose events and records of checkpoints cannot be kept runs its guests
-// all the same.
+// TestDamagedHistory: a host runs its VMs even if it cannot store events and records of
+// checkpoints.
 func TestDamagedHistory(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -11,8 +11,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// TestOnePairsMistake: a pair whose network cannot be made costs no other one anything, says why,
-// and is served once that is repaired.
+// TestOnePairsMistake: a VM whose network cannot be made harms no other VM. Its status says why,
+// and it is served once the network is repaired.
 func TestOnePairsMistake(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -9,7 +9,7 @@ import (
 )
 
 // TestStartWithoutAddress: both hosts were off, and only one is back. Its end of the cable between
-// them has no address, as the other end is dead. It runs the guest all the same, and says what is
+// them has no address, because the other end is dead. The host runs the VM anyway, and says what is
 // missing.
 func TestStartWithoutAddress(t *testing.T) {
 	t.Parallel()

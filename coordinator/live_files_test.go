@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// readLiveTree reads the folders and regular files of a node that runs. A node replaces its files
+// readLiveTree reads the folders and regular files of a running host. The daemon replaces its files
 // by renaming new ones, so a name that was listed may be gone when it is opened.
 func readLiveTree(dir fs.FS) (fstest.MapFS, error) {
 	tree := fstest.MapFS{}

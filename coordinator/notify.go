@@ -47,7 +47,7 @@ func (d *Daemon) TestNotify(ctx context.Context) ([]api.NotifyTry, error) {
 
 // noticeBoard caches what lookAtGuests has last read from the registry and the timeline.
 type noticeBoard struct {
-	asked  time.Time // when pairs was read from the registry
+	asked  time.Time // when the VMs were read from the registry
 	pairs  []registry.Pair
 	digest string                      // of the timeline from which events was made
 	events map[string][]timeline.Entry // that this host has written, by VM

@@ -21,8 +21,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestMessages: the loss of a node gives one message, from the other one, and its return another
-// one. It runs alone, because a first copy that takes over 2 s is rightly reported too.
+// TestMessages: the other host sends one message when a host is lost, and one when it returns. The
+// test runs alone, because a first copy that takes over 2 s is rightly reported too.
 func TestMessages(t *testing.T) {
 	got := make(chan notify.Message, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -197,7 +197,7 @@ func TestEachOutageIsReported(t *testing.T) {
 	}
 }
 
-// TestAlertMessages: a fault that harms no guest yet is reported, and so is its end.
+// TestAlertMessages: a fault that harms no VM yet is reported, and so is its end.
 func TestAlertMessages(t *testing.T) {
 	t.Parallel()
 	got := make(chan notify.Message, 100)
@@ -231,7 +231,7 @@ func TestAlertMessages(t *testing.T) {
 		}
 	}
 	blockProbe := func(dir string) string {
-		// the node's own file has this name during each probe
+		// the daemon's own file has this name during each probe
 		path := filepath.Join(dir, ".writable")
 		must.Come(t, "a folder at "+path, func() bool { return os.MkdirAll(path+"/x", 0o700) == nil })
 		return path
@@ -244,7 +244,7 @@ func TestAlertMessages(t *testing.T) {
 	await("run_dir on a does not work")
 }
 
-// TestTimeLost: the time that a guest without an agent has lost is known, also after a takeover.
+// TestTimeLost: the time that a VM without a guest agent has lost is known, also after a takeover.
 func TestTimeLost(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

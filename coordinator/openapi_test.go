@@ -303,7 +303,7 @@ func operations() string {
 	return b.String()
 }
 
-// TestOpenAPIOperations: the operations on a pair in the description are those of the code.
+// TestOpenAPIOperations: the description lists the same operations on a VM as the code.
 func TestOpenAPIOperations(t *testing.T) {
 	text, _ := openAPI(t)
 	head, rest, ok := strings.Cut(text, operationsFollow)
@@ -486,8 +486,8 @@ func (v *validator) check(route string, code int, kind string, body []byte) {
 	}
 }
 
-// TestOpenAPIAnswers: what a node answers is as described.
-// It runs alone, because all its requests share one time limit.
+// TestOpenAPIAnswers: a host's answers match the description. The test runs alone, because all its
+// requests share one time limit.
 func TestOpenAPIAnswers(t *testing.T) {
 	p := newProtectedPair(t)
 	v := newValidator(t)
@@ -512,7 +512,7 @@ func TestOpenAPIAnswers(t *testing.T) {
 			t.Fatalf("%s: %v", path, err)
 		}
 		if resp.StatusCode == http.StatusConflict && want == http.StatusOK && ctx.Err() == nil {
-			// A busy machine can cost the pair its protection for a moment.
+			// A busy machine can cost the VM its protection for a moment.
 			v.check(route, resp.StatusCode, resp.Header.Get("Content-Type"), b)
 			time.Sleep(100 * time.Millisecond)
 			call(method, path, body, route, want)

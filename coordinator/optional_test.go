@@ -18,7 +18,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// failing reports whether the node's status says that a part has failed, with a reason.
+// failing reports whether the host's status says that a part has failed, with a reason.
 func (n *testNode) failing(t *testing.T, part, reason string) func() bool {
 	return func() bool {
 		st, err := n.client.Status(t.Context())
@@ -28,7 +28,7 @@ func (n *testNode) failing(t *testing.T, part, reason string) func() bool {
 	}
 }
 
-// works reports whether the node's status says that a part works.
+// works reports whether the host's status says that a part works.
 func (n *testNode) works(t *testing.T, part string) func() bool {
 	return func() bool {
 		st, err := n.client.Status(t.Context())
@@ -36,8 +36,9 @@ func (n *testNode) works(t *testing.T, part string) func() bool {
 	}
 }
 
-// TestStartWithoutOptionalParts: a bad line in the file of tokens, and taken ports, keep neither
-// colod nor its guests from running. The status names each, and all are taken up without a restart.
+// TestStartWithoutOptionalParts: a bad line in the file of tokens, and ports that are in use, keep
+// neither colod nor its VMs from running. The status names each fault, and each part starts without
+// a restart of colod once its fault is repaired.
 func TestStartWithoutOptionalParts(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -40,7 +40,7 @@ func makeGzipResponse(text string) []byte {
 	return b.Bytes()
 }
 
-// TestOverview: the secondary's node and a node without a part both show the primary's figures, and
+// TestOverview: the secondary's host and a host without a copy both show the primary's figures, and
 // say so when they cannot.
 func TestOverview(t *testing.T) {
 	t.Parallel()
@@ -96,7 +96,7 @@ func TestOverview(t *testing.T) {
 		}
 	}
 
-	// c goes first, or it would take the guest.
+	// Host c stops first, or it would take the VM.
 	c.stop(t)
 	p.crash("a")
 	o := await(b, "the takeover", func(_ *api.Overview, g *api.OverviewGuest) bool { return g.Status.State == "solo" })

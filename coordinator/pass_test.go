@@ -10,9 +10,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPassedOn: what only the primary's node can do is done by it, whichever node is asked, and
-// under the name of who asked. This guest has no disks to back up; the refusal tells which node has
-// answered.
+// TestPassedOn: a request that only the primary's host can answer goes to that host, whichever host
+// is asked, and under the caller's name. This VM has no disks to back up, so the refusal shows
+// which host has answered.
 func TestPassedOn(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCheckpointsAreRecorded: each checkpoint of a pair is told with its phases, from memory and
+// TestCheckpointsAreRecorded: each checkpoint of a VM is reported with its phases, from memory and
 // from disk.
 func TestCheckpointsAreRecorded(t *testing.T) {
 	t.Parallel()

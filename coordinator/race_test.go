@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A spare node makes and retires the drivers of pairs while people ask for these pairs, on any
-// route. With -race, every access to what they share without its lock is found.
+// A spare host makes and retires the drivers of VMs while clients ask for these VMs, on any route.
+// With -race, every access to shared data without its lock is found.
 func TestRoutesWhilePairsComeAndGo(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

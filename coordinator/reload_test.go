@@ -21,7 +21,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// describeSecondPair returns the entry of a pair h, with more keys.
+// describeSecondPair returns the entry of a VM h, with more keys.
 func (p *testPair) describeSecondPair(bridge, more string) string {
 	return fmt.Sprintf(`
   - name: h
@@ -32,7 +32,7 @@ func (p *testPair) describeSecondPair(bridge, more string) string {
 %s`, p.Addr["a"], p.Addr["b"], bridge, more)
 }
 
-// reload writes a node's file, with more behind the entry of g, and has it applied.
+// reload writes a host's file, with more behind the entry of g, and has the file applied.
 func (p *testPair) reload(node, more string) []api.ConfigChange {
 	p.T.Helper()
 	p.PairYAML = more
@@ -54,7 +54,7 @@ func (p *testPair) expectReload(node, more string, want api.ConfigChange) {
 	}
 }
 
-// awaitPair is await for a node with several pairs.
+// awaitPair is await for a host with several VMs.
 func (p *testPair) awaitPair(node, name, what string, cond func(api.PairStatus) bool) api.PairStatus {
 	p.T.Helper()
 	var st api.PairStatus
@@ -68,7 +68,7 @@ func (p *testPair) awaitPair(node, name, what string, cond func(api.PairStatus) 
 	return st
 }
 
-// awaitProtection waits until both nodes protect a pair in a generation after the given one.
+// awaitProtection waits until both hosts protect a VM in a generation after the given one.
 func (p *testPair) awaitProtection(name string, after uint64) api.PairStatus {
 	p.T.Helper()
 	isProtected := func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > after }
@@ -151,7 +151,7 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 	}
 }
 
-// TestReloadRefuses: what cannot be applied is named, and costs the guest nothing.
+// TestReloadRefuses: a change that cannot be applied is named, and does not harm the VM.
 func TestReloadRefuses(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -190,7 +190,7 @@ func TestReloadRefuses(t *testing.T) {
 	}
 }
 
-// TestReloadGoesBack: a pair whose new entry cannot be served keeps its old one.
+// TestReloadGoesBack: a VM whose new entry cannot be served keeps its old entry.
 func TestReloadGoesBack(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -240,8 +240,8 @@ func TestReloadNotify(t *testing.T) {
 	}
 }
 
-// TestReloadOnASpare: a node that has the secondary by another node's description gets its own
-// entry.
+// TestReloadOnASpare: a host that runs the secondary from another host's entry gets an entry of its
+// own.
 func TestReloadOnASpare(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -263,8 +263,8 @@ func TestReloadOnASpare(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheLastCopy: maintenance holds the takeover, so the secondary is all that is left
-// of the guest.
+// TestReloadKeepsTheLastCopy: maintenance delays the takeover, so the secondary is all that is left
+// of the VM.
 func TestReloadKeepsTheLastCopy(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -285,8 +285,8 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 	}
 }
 
-// TestReloadNeedsTheArbiter: without the record, a new driver would keep a running guest from its
-// clients.
+// TestReloadNeedsTheArbiter: without the ownership record, a new driver would cut a running VM off
+// from its clients.
 func TestReloadNeedsTheArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -301,8 +301,8 @@ func TestReloadNeedsTheArbiter(t *testing.T) {
 	away.away.Store(false)
 }
 
-// TestReloadKnowsTheSpare: the new driver learns of a node that is in no list, although that says
-// nothing new.
+// TestReloadKnowsTheSpare: the new driver learns of a host that the VM does not list, although that
+// host sends nothing new.
 func TestReloadKnowsTheSpare(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -319,13 +319,14 @@ func TestReloadKnowsTheSpare(t *testing.T) {
 		return s.State == "standby" && slices.ContainsFunc(s.Peers, func(peer api.Peer) bool { return peer.Node == "c" && peer.Up })
 	}
 	p.await("a", "the spare", seesSpare)
-	// A key of this host alone: one of the site would make the other two copy the guest again,
-	// perhaps to this one.
+	// The key is for this host alone. A key of the site would make the other two hosts copy the VM
+	// again, perhaps to this host.
 	p.expectReload("a", "    state: {differences: 32M}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"state"}, Applied: true})
 	p.await("a", "the spare after the reload", seesSpare)
 }
 
-// TestRemovedPairIsRefused: the primary's node still holds the other for ready, and gets an answer.
+// TestRemovedPairIsRefused: the primary's host still counts the other host as ready, and gets an
+// answer.
 func TestRemovedPairIsRefused(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

@@ -16,8 +16,8 @@ import (
 	"colod/coordinator/host/platformtest"
 )
 
-// TestScreen: the screen is that of the primary through either node, for programs and in a
-// WebSocket, and ends with it.
+// TestScreen: either host shows the primary's screen, to programs and in a WebSocket. The screen
+// ends with the primary.
 func TestScreen(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -69,7 +69,7 @@ func TestScreen(t *testing.T) {
 		}
 		return websocket.NetConn(ctx, ws, websocket.MessageBinary), nil
 	}
-	// A key is for the primary's guest only: a checkpoint brings it to the other one.
+	// A key press reaches only the primary, and a checkpoint brings it to the secondary.
 	const keys = "RFB 003.008\n\x01\x01" + "\x04\x01\x00\x00\x00\x00\x00a"
 	viewer := open("b")
 	printed(t, viewer, platformtest.ScreenGreeting)

@@ -23,7 +23,7 @@ import (
 	"colod/proxy"
 )
 
-// The marked bytes are what clients of the guest would not want anybody to read.
+// The marked bytes are what the VM's clients would not want anybody to read.
 const (
 	secretCookie = "Zq7xKfW2mB9tLr4s"
 	secretTwin   = "Yd3vHnP8cJ6gTe1u"
@@ -41,8 +41,8 @@ func leaks(b []byte) (forms []string) {
 	return forms
 }
 
-// waysOut asks for everything that the API gives to readers, and looks through the log and the
-// files of a node. It returns where the guest's secrets were found.
+// waysOut asks for everything that the API gives to readers, and searches the log and the files of
+// a host. It returns where the VM's secrets were found.
 func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}
@@ -94,7 +94,7 @@ func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
 	return found
 }
 
-// TestSecretsOfTheGuest: what the guests have sent is nowhere to be read but where reports.payload
+// TestSecretsOfTheGuest: what the two copies have sent can be read only where reports.payload
 // allows it.
 func TestSecretsOfTheGuest(t *testing.T) {
 	t.Parallel()

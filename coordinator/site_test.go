@@ -17,7 +17,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// set changes keys of a pair through a node's API. words are keys and values in turn.
+// set changes keys of a VM through a host's API. words are keys and values in turn.
 func (p *testPair) set(node, name string, words ...string) (*api.SiteAnswer, error) {
 	q := api.SiteChange{Pair: name, Set: map[string]string{}}
 	for both := range slices.Chunk(words, 2) {
@@ -26,7 +26,7 @@ func (p *testPair) set(node, name string, words ...string) (*api.SiteAnswer, err
 	return p.nodes[node].client.ChangeSite(p.T.Context(), q)
 }
 
-// mustSet is set for a change that every connected node applies.
+// mustSet is set for a change that every connected host applies.
 func (p *testPair) mustSet(node, name string, words ...string) {
 	p.T.Helper()
 	answer, err := p.set(node, name, words...)
@@ -38,7 +38,7 @@ func (p *testPair) mustSet(node, name string, words ...string) {
 	}
 }
 
-// awaitValue waits until a node runs a pair with this value.
+// awaitValue waits until a host runs a VM with this value.
 func (p *testPair) awaitValue(node, name, key, want string) {
 	p.T.Helper()
 	p.awaitPair(node, name, key+"="+want, func(api.PairStatus) bool {
@@ -91,7 +91,7 @@ func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-// TestChangesAtOnce: both nodes change one guest at the same time, with a real etcd.
+// TestChangesAtOnce: both hosts change one VM at the same time, with a real etcd.
 func TestChangesAtOnce(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -119,8 +119,8 @@ func TestChangesAtOnce(t *testing.T) {
 	}
 }
 
-// TestHostCatchesUp: a change outlives the node that has made it, before the other one has heard of
-// it.
+// TestHostCatchesUp: a change survives the loss of the host that has made it, even if the other
+// host has not received it yet.
 func TestHostCatchesUp(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -196,8 +196,8 @@ func TestConflictIsNamed(t *testing.T) {
 	}
 }
 
-// TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no guest
-// notices.
+// TestSavedSettingsAreTheFiles: with the saved files, the site needs no settings, and no VM is
+// affected.
 func TestSavedSettingsAreTheFiles(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -225,7 +225,7 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 	}
 }
 
-// TestReloadIsCheckedLikeSet: a slip in one file must not reach the other node.
+// TestReloadIsCheckedLikeSet: a mistake in one host's file must not reach the other host.
 func TestReloadIsCheckedLikeSet(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
@@ -251,7 +251,8 @@ func TestPausedGuestIsNotDisturbed(t *testing.T) {
 	p.mustSet("b", "g", "memory", "128M")
 }
 
-// TestSpareGetsSettings: a node that runs the guest without an entry follows the site too.
+// TestSpareGetsSettings: a host that runs the VM without an entry of its own follows the site's
+// settings too.
 func TestSpareGetsSettings(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -269,7 +270,8 @@ func TestSpareGetsSettings(t *testing.T) {
 	p.awaitValue("c", "g", "mode", "lockstep")
 }
 
-// TestImagesGoWithTheGuest: each node deletes its own, also one that was off, and only once.
+// TestImagesGoWithTheGuest: each host deletes its own images, and only once. So does a host that
+// was off.
 func TestImagesGoWithTheGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

@@ -67,7 +67,7 @@ func (d *Daemon) statusOf(drv *driver.Driver) (api.PairStatus, bool) {
 	if st.Halted == "" {
 		st.Halted = pausedByDisk(&st)
 	}
-	// If the lag of the guest's clock has not been measured, show the sum of the VM's pauses.
+	// If the lag of the VM's clock has not been measured, show the sum of the VM's pauses.
 	if lost, _ := drv.TimeLost(); st.VM != nil && (st.Clock == nil || st.Clock.LagMS == nil) {
 		st.TimeLostMS = lost.Milliseconds()
 	}

@@ -15,9 +15,9 @@ import (
 	"colod/proxy"
 )
 
-// TestStopKeepsConnections: a lone speaker whose colod is stopped as systemd does it leaves the
-// guest mute when connections are left that lived through a takeover, as a crash would; asked by an
-// operator it leaves it reachable.
+// TestStopKeepsConnections: an unprotected VM has connections that have survived a takeover. If
+// systemd stops colod, the VM's output stays blocked, as after a crash. If an operator asks for the
+// stop, the VM stays reachable.
 func TestStopKeepsConnections(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -47,8 +47,8 @@ func TestStopKeepsConnections(t *testing.T) {
 	}
 }
 
-// TestStopWithGuests: a node that is stopped with its guests leaves alone those that speak on
-// another node; those that speak on it are ended, and nobody takes them over.
+// TestStopWithGuests: a daemon that is stopped with its VMs does not touch those whose primary is
+// on another host. VMs whose primary is on its own host are shut down, and no host takes them over.
 func TestStopWithGuests(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -99,9 +99,10 @@ func (a *silentArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (ar
 	}
 }
 
-// TestStopWithoutArbiter: a restart of a protected speaker's colod keeps the guest reachable while
-// no arbiter answers: the secondary gives its copy up first. Whether a write may be under way or
-// not, and whether the other node reaches the arbiter, is all the same.
+// TestStopWithoutArbiter: a restart of colod on the host of a protected primary keeps the VM
+// reachable while the witness does not answer, because the secondary's host gives its copy up
+// first. It does not matter whether a write may be under way, or whether the other host reaches the
+// witness.
 func TestStopWithoutArbiter(t *testing.T) {
 	t.Parallel()
 	for _, everywhere := range []bool{true, false} {
@@ -151,8 +152,8 @@ func TestStopWithoutArbiter(t *testing.T) {
 	}
 }
 
-// TestSecondaryStopsWithoutArbiter: the end of a secondary's colod is no loss, also while the
-// arbiter is away: the guest goes on alone, and is protected again when both are back.
+// TestSecondaryStopsWithoutArbiter: stopping colod on the secondary's host does no harm, even while
+// the witness is unreachable. The VM runs unprotected, and is protected again when both are back.
 func TestSecondaryStopsWithoutArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

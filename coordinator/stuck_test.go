@@ -14,8 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// A pair whose loop stands still is shown as such, with what is known of it, and hides no other
-// pair.
+// A VM whose driver's loop is blocked is shown as such, with what is known of it, and hides no
+// other VM.
 func TestStuckPairHidesNoOther(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -84,7 +84,7 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 	for pairs()["h"].Problem != "" {
 		time.Sleep(10 * time.Millisecond)
 	}
-	answer := a.plat.DataPath().Hang() // that of the pair that was opened last
+	answer := a.plat.DataPath().Hang() // the data path of the VM that was opened last
 	all := pairs()
 	answer()
 	if all["g"].Problem != "" || !strings.Contains(all["h"].Problem, "data path has not answered") {

@@ -10,8 +10,8 @@ import (
 	"colod/coordinator/peer/heartbeat"
 )
 
-// TestSupervision: the parts of a node and its pair are watched, and said to be
-// well; a loop that does not answer is found, and systemd is not told a lie.
+// TestSupervision: the parts of a host and of its VM are checked, and reported as working. A loop
+// that does not answer is found, and systemd's watchdog is then not fed.
 func TestSupervision(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)

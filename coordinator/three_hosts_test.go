@@ -20,14 +20,13 @@ import (
 	"colod/internal/test/must"
 )
 
-// hangUpSelf sends this process SIGHUP; all nodes in it read their files again.
+// hangUpSelf sends SIGHUP to this process, so that all its daemons read their files again.
 func hangUpSelf(t *testing.T) {
 	t.Helper()
 	must.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
 }
 
-// TestThreeNodes: two of three run the guest, the third takes the place of
-// whichever is lost.
+// TestThreeNodes: two of three hosts run the VM, and the third replaces whichever is lost.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -67,8 +66,8 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// TestReadyNodeNamesThePrimary: a node without a copy says where the guest runs, also after that
-// has changed.
+// TestReadyNodeNamesThePrimary: a host without a copy says where the VM runs, also after that has
+// changed.
 func TestReadyNodeNamesThePrimary(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -93,8 +92,8 @@ func TestReadyNodeNamesThePrimary(t *testing.T) {
 	runsOn("b")
 }
 
-// TestSpare: a node that no list names protects the guest when no listed one
-// can, becomes its speaker, is restarted with it, and is let go.
+// TestSpare: a host that the VM does not list protects the VM when no listed host can. The spare
+// then gets the primary, is restarted with it, and is released.
 func TestSpare(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -108,7 +107,7 @@ func TestSpare(t *testing.T) {
 	p.crash("a")
 	p.await("c", "service by the spare node", func(s api.PairStatus) bool { return s.State == "solo" && s.Speaker == "c" })
 
-	// It takes the guest up again.
+	// The restarted spare adopts the VM.
 	c.stop(t)
 	c = p.start("c")
 	p.await("c", "service by the spare node", func(s api.PairStatus) bool { return s.State == "solo" && s.Speaker == "c" })
@@ -116,7 +115,7 @@ func TestSpare(t *testing.T) {
 		t.Error("the guest was started anew")
 	}
 
-	// A listed node protects it, from another node's list.
+	// A listed host protects the VM, although the primary is on the spare.
 	p.start("b")
 	p.await("c", "protection by b", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == "b" })
 	p.awaitState("b", "protected", "secondary")
@@ -130,7 +129,7 @@ func TestSpare(t *testing.T) {
 			t.Errorf("node %+v", n)
 		}
 	}
-	// A node that is gone for good is forgotten, one that runs is not.
+	// A host that is gone for good is forgotten, but a running host is not.
 	if _, err := p.nodes["b"].client.ForgetNode(t.Context(), "c"); err == nil || !strings.Contains(err.Error(), "stop colod there first") {
 		t.Errorf("forget a running node: %v", err)
 	}
@@ -149,8 +148,8 @@ func TestSpare(t *testing.T) {
 	must.Come(t, "a word about the torn file", func() bool { return strings.Contains(c.log.String(), "is truncated") })
 }
 
-// TestNoPart: a node reaches nothing of a guest that it has no part in, although it may become a
-// spare of it.
+// TestNoPart: a host reaches nothing of a VM in which it has no part, although it may become a
+// spare of that VM.
 func TestNoPart(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -186,8 +185,8 @@ func TestNoPart(t *testing.T) {
 	}
 }
 
-// TestNoRoom: a node that a guest does not fit on refuses, with the reason, although it is
-// connected before it has asked its QEMU.
+// TestNoRoom: a host that cannot run a VM refuses it with the reason, even if it has connected
+// before it has examined its QEMU.
 func TestNoRoom(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -232,8 +231,8 @@ func TestMaintenance(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestForce: without the arbiter nobody speaks, until an operator says so; it
-// is on record.
+// TestForce: without the witness no host becomes the primary, until an operator forces it. That
+// decision is recorded.
 func TestForce(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -272,8 +271,8 @@ func TestForce(t *testing.T) {
 	p.await("b", "the record", func(s api.PairStatus) bool { return s.Speaker == "b" })
 }
 
-// TestFencing: the command runs before the guest speaks; with required, a
-// failure keeps it mute.
+// TestFencing: the fencing command runs before the VM's output is released. With required, a
+// failure of the command keeps the output blocked.
 func TestFencing(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -384,7 +383,7 @@ func TestCertificatesRenewed(t *testing.T) {
 	a := p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	p.WriteCerts("a", "z", p.CA) // another node's
+	p.WriteCerts("a", "z", p.CA) // another host's certificate
 	hangUpSelf(t)
 	must.Come(t, "a word about the wrong certificate", func() bool {
 		return strings.Contains(a.log.String(), "the new certificates cannot be used") && strings.Contains(a.log.String(), `not for host \"a\"`)
@@ -402,7 +401,7 @@ func TestCertificatesRenewed(t *testing.T) {
 	p.protected("a", "b")
 }
 
-// TestFacts: what a node knows of its host is passed on to the choice of a node.
+// TestFacts: what a daemon knows of its host is passed on to the choice of a host.
 func TestFacts(t *testing.T) {
 	t.Parallel()
 	if total, free, err := procstat.HostMemory(); err != nil || total == 0 || free == 0 || free > total {
@@ -414,8 +413,8 @@ func TestFacts(t *testing.T) {
 	}
 }
 
-// TestPeerUpDoesNotWaitForPairs: that another node is up, and after it that it is lost, is not kept
-// back by a pair whose loop stands still.
+// TestPeerUpDoesNotWaitForPairs: a VM whose driver's loop is blocked delays neither the report that
+// another host is up, nor the later report of that host's loss.
 func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

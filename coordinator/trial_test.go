@@ -17,13 +17,13 @@ import (
 	"colod/internal/test/must"
 )
 
-// begin begins a trial on a node, whose guest's files are no more than words.
+// begin begins a trial on a host. The files of the trial's VM hold only a few words.
 func (p *testPair) begin(node string, req api.TrialRequest) (*api.Trial, error) {
 	req.Kernel, req.Initrd = 6, 6
 	return p.nodes[node].client.BeginTrial(context.Background(), req, strings.NewReader("kernel"), strings.NewReader("initrd"))
 }
 
-// trialIs waits until the trial's guest is in a state and role on a node.
+// trialIs waits until the trial's VM has a state and a role on a host.
 func (p *testPair) trialIs(node, state, role string) {
 	p.T.Helper()
 	var last api.PairStatus
@@ -100,7 +100,7 @@ func TestTrial(t *testing.T) {
 	}
 }
 
-// TestTrialFirst: hosts are tried before they have a guest to protect.
+// TestTrialFirst: hosts can be tried before they have a VM to protect.
 func TestTrialFirst(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -131,7 +131,7 @@ func TestTrialIsLeft(t *testing.T) {
 	}
 	p.trialIs("b", "protected", "secondary")
 	p.nodes["a"].stop(t)
-	p.trialIs("b", "standby", "none") // the guest runs on without its colod
+	p.trialIs("b", "standby", "none") // the VM keeps running without its colod
 	p.start("a")
 	p.trialIs("a", "protected", "speaker")
 	for _, n := range p.nodes {

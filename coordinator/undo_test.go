@@ -170,7 +170,8 @@ func TestStartWithoutTheNewBridge(t *testing.T) {
 	p.awaitUndone("network.bridge", "br0", "network.bridge=br1")
 }
 
-// TestWrongBridgeInTheFile, with which colod is started: the pair gets a driver with its old one.
+// TestWrongBridgeInTheFile starts colod with a wrong bridge in its file. The VM gets a driver with
+// its old bridge.
 func TestWrongBridgeInTheFile(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)

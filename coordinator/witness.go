@@ -25,7 +25,7 @@ import (
 )
 
 // This file opens the client of the witness, and checks regularly that the witness would accept a
-// takeover. Go names and the configuration call the witness "arbiter".
+// takeover.
 //
 // A witness has an identity, which each host stores so that it notices another witness at the same
 // address. colod witness accept gives a new witness an identity of the same lineage as its

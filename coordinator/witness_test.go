@@ -21,7 +21,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// witnessPair is a protected pair with an etcd that can be replaced.
+// witnessPair is two hosts that protect a VM, with an etcd that can be replaced.
 type witnessPair struct {
 	*testPair
 	etcd *etcd.Cluster
@@ -51,7 +51,7 @@ func (p *witnessPair) swapWitness(aside, back string) {
 	must.OK(p.T, p.etcd.WaitHealthy(p.T.Context(), 0))
 }
 
-// accept waits until the connected nodes know each other, and has one accept the witness.
+// accept waits until the connected hosts know each other, and has one of them accept the witness.
 func (p *witnessPair) accept(node string, force bool) (*api.WitnessAnswer, error) {
 	for name, n := range p.nodes {
 		if n.node.ctx.Err() != nil {
@@ -100,7 +100,7 @@ func (p *witnessPair) readRecord(node string) arbiter.Record {
 	return r
 }
 
-// expectRecord checks that both nodes use one witness, and that it holds want.
+// expectRecord checks that both hosts use one witness, and that it holds want.
 func (p *witnessPair) expectRecord(want arbiter.Record) {
 	p.T.Helper()
 	for name, n := range p.nodes {
@@ -164,8 +164,8 @@ func TestReplaceWitness(t *testing.T) {
 	p.mustRefuse("b", true, "not a successor")
 }
 
-// TestReplaceWitnessInterrupted: both daemons die after each step. Only their notes know that the
-// guest was deleted.
+// TestReplaceWitnessInterrupted: both daemons die after each step. Only their notes say that the VM
+// was deleted.
 func TestReplaceWitnessInterrupted(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
@@ -223,8 +223,8 @@ func TestWitnessAndHostLost(t *testing.T) {
 	}
 }
 
-// TestReturningHostKnowsMore: a host ran the guest alone, unknown to the one that forces the new
-// witness.
+// TestReturningHostKnowsMore: a host has run the VM unprotected, and the host that forces the new
+// witness does not know that.
 func TestReturningHostKnowsMore(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
@@ -260,7 +260,7 @@ func TestReturningHostStillRuns(t *testing.T) {
 	p.awaitState("b", "solo", "speaker")
 	p.swapWitness("old", "")
 
-	// What a writes when it is forced to accept the witness, and to start the guest.
+	// This is what host a writes when it is forced to accept the witness, and to start the VM.
 	arb := p.nodes["b"].node.arb.(*arbiteretcd.Arbiter)
 	c, err := arb.Inspect(t.Context())
 	must.OK(t, err)
@@ -299,8 +299,8 @@ func TestNewHostAndNewWitness(t *testing.T) {
 	}
 }
 
-// TestStopOutlivesArbiter: on the manual way to an empty arbiter, only b has seen that the guest
-// was shut down.
+// TestStopOutlivesArbiter: the hosts are moved by hand to an empty witness, and only host b has
+// seen that the VM was shut down.
 func TestStopOutlivesArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
@@ -319,7 +319,7 @@ func TestStopOutlivesArbiter(t *testing.T) {
 	for _, n := range p.nodes {
 		must.OK(t, os.Remove(filepath.Join(n.cfg.StateDir, keptArbiter)))
 	}
-	for range 2 { // a restart must not make the note one of the new arbiter
+	for range 2 { // a restart must not attribute the note to the new witness
 		p.nodes["a"].stop(t)
 		p.start("a")
 		p.await("a", "a wait for b", func(s api.PairStatus) bool {

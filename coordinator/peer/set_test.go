@@ -28,8 +28,8 @@ func TestOtherHostShortOfMemory(t *testing.T) {
 	}
 }
 
-// TestLostWhileLearned: until a pair that learns of a node was told that it is up, nobody can note
-// that it is lost: the word of that comes later.
+// TestLostWhileLearned: a host cannot be marked as lost while a driver that has just learned of the
+// host notes that it is up. The report of the loss comes afterwards.
 func TestLostWhileLearned(t *testing.T) {
 	t.Parallel()
 	s := &Set{others: map[string]*otherHost{"b": {up: true}}}

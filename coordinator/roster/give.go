@@ -20,8 +20,7 @@ import (
 // the VM's images. See "A new VM" in docs/dev/site.md.
 //
 // The description is the data that all hosts of the site share, and an entry is a VM's
-// configuration. In an ownership record, Speaker is the primary's host, and Standby the
-// secondary's.
+// configuration.
 
 // giveEntry handles the requests of a command that adds a VM:
 //   - With q.Check, the other hosts only try the entry, and no entry is written. If q.Here is set

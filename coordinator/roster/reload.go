@@ -198,7 +198,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	return changes
 }
 
-// reloadNode applies the host's own keys, those outside the section pairs, as far as a running
+// reloadNode applies the host's own keys, those outside the section "pairs", as far as a running
 // daemon can.
 func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
@@ -569,8 +569,8 @@ func (r *Roster) setApplied(name string, p *config.Pair) {
 	r.applied.Store(&next)
 }
 
-// sortPairs brings the drivers into the order of pairs. The drivers of other VMs come last, because
-// their index -1 is the largest uint.
+// sortPairs brings the drivers into the order of the given entries. The drivers of other VMs come
+// last, because their index -1 is the largest uint.
 func (r *Roster) sortPairs(pairs []config.Pair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 // away. The daemon moves nothing: it only marks the host as removed, if no VM depends on it. It
 // neither ends a primary nor deletes an image for that. See "A removed host" in docs/dev/site.md.
 //
-// In an ownership record, Speaker is the primary's host, Standby is the secondary's, and Ended says
-// that the VM was shut down. A host "holds" a VM if it has the VM's present disks: see listHeld.
+// In an ownership record, Ended says that the VM was shut down. A host "holds" a VM if it has the
+// VM's present disks: see listHeld.
 
 // IsRemoved reports whether a host was removed from the site. It takes no lock.
 func (r *Roster) IsRemoved(host string) bool { return r.site.Description().IsRemoved(host) }

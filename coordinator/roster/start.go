@@ -26,8 +26,8 @@ import (
 // commitSite changes the description through the witness, and askHosts sends it to other hosts.
 // resolvePair returns the VM's entry as it is now and as it will be from the next start on. To
 // "undo" settings is to take them back because the VM cannot start with them. A note in the
-// description then says why, for the status. In an ownership record, Speaker is the primary's host,
-// Standby is the secondary's, and Ended says that colod no longer runs the VM.
+// description then says why, for the status. In an ownership record, Ended says that colod does not
+// run the VM any more.
 
 // PrepareStart makes the pending settings of a stopped VM take effect on all connected hosts. Only
 // the host that is asked to start the VM does that, so no VM is started with settings that the

@@ -54,7 +54,7 @@ func (s *Server) overviewRoutes(register func(pattern string, h func(http.Respon
 // see serveRelayed.
 func isFromNode(r *http.Request) bool { return r.Context().Value(fromNode{}) != nil }
 
-// atNode returns a handler that gets the response from the host in the query parameter node.
+// atNode returns a handler that gets the response from the host in the query parameter "node".
 // Without that parameter, this host answers.
 func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

@@ -25,9 +25,8 @@ import (
 //
 // The second half of the file is the receiving side: the HTTP server for requests from other hosts.
 //
-// The ownership record (LastRecord) names the primary's host in its field Speaker. A host "has a
-// part" in a VM if the VM lists it, or if it has or is getting a copy. Only such a host may ask
-// about that VM.
+// The ownership record (LastRecord) names the primary's host. A host "has a part" in a VM if the VM
+// lists it, or if it has or is getting a copy. Only such a host may ask about that VM.
 
 // headerCaller names the original caller to the other host, for its audit log.
 const headerCaller = "Colod-Caller"

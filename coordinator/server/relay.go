@@ -98,7 +98,6 @@ func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
 		return arbiter.Record{}, false
 	}
 	record := d.LastRecord()
-	// The record's Speaker is the primary's host, and its Standby the secondary's.
 	runsElsewhere := record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node
 	return record, runsElsewhere
 }
