@@ -13,7 +13,7 @@ import (
 // This file runs the roll calls of package rollcall. When a host's heartbeats are late, both hosts
 // write signs of life to the witness, and so learn whether the other host is dead or only cut off.
 // Package rollcall decides when each VM gives the host up. This file gives it the clock and the
-// witness, and passes its decisions to the drivers.
+// witness, and passes its decisions to the VMs' drivers (see Waiter).
 //
 // A roll call goes like this:
 //   - It opens after half of the heartbeats' timeout (noteLateness), and the exchange of signs

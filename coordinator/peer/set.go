@@ -54,9 +54,9 @@ type Options struct {
 	AwaitUntil time.Time
 }
 
-// Set is the other hosts: the links, heartbeats and roll calls with them, and what they have
-// reported. Its life is Listen, OpenHeartbeats, Start, and then Seal and Close. It is safe for use
-// by many goroutines.
+// Set owns the other hosts: the links, heartbeats and roll calls with them, and what they have
+// reported. Call Listen, OpenHeartbeats and Start in that order, and at the end Seal and Close.
+// It is safe for use by many goroutines.
 type Set struct {
 	opt     Options
 	cfg     *config.Config

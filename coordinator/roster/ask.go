@@ -41,7 +41,7 @@ func (r *Roster) sendExchange(ctx context.Context, host string, q settings.Excha
 	return answer, dec.Decode(&answer)
 }
 
-// maxDescription is the most bytes that are read of another host's description.
+// maxDescription is the most bytes that are read of another host's description of a VM.
 const maxDescription = 1 << 20
 
 // fetchSpec fetches a VM's description from the host that asks for a secondary.
