@@ -10,11 +10,11 @@
 // # Locks
 //
 // Set.mu guards what is known of the other hosts. A Set never calls its Handler with that lock
-// held. A link holds its own lock while it reports that a host is up or lost, and the report takes
-// rollCall.mu and Set.mu, one after the other. A roll call asks the Handler for the VMs, and
-// reports the loss to them, with rollCall.mu held.
+// held. A link holds Link.turn while it reports that a host is up or lost, and the report takes
+// rollCall.mu and Set.mu, never both at once. A roll call holds rollCall.mu while it lists the VMs,
+// cuts the connection (Link.mu) and reports the loss to the VMs. It releases that lock before it
+// calls Link.Lost, which takes Link.turn.
 //
-// Only the functions that are given to [Set.IfUp] and [Set.WithStatuses] run foreign code under
-// Set.mu. They may take the locks of the roster and of a driver, so whoever holds one of those
-// locks must not call the Set.
+// The functions that are given to [Set.IfUp] and [Set.WithStatuses] run under Set.mu. They may take
+// Roster.mu and the locks of a driver's mailbox, so whoever holds one must not call the Set.
 package peer
