@@ -3,7 +3,7 @@
 // machine for that, which follows the ownership record at the witness. docs/dev/architecture.md has
 // a tour of the whole program.
 //
-// The folders below are listed from the top down, and none imports a folder from a higher line.
+// The folders below are listed from the top down, and each imports only folders from lower lines.
 //
 //   - sim: runs the real state machines and data paths in a simulated site.
 //   - server, client: the routes of the API and the web page, and how commands use that API.
