@@ -32,7 +32,7 @@ var pages = []page{
 			{"round-without-secondary", "TestRoundEndsAfterAllSteps", "round, step 2: the primary waits for the secondary",
 				"s.sendRound(ctx, round); err != nil", "s.sendRound(ctx, round); false"},
 			{"round-no-wait-for-faults", "TestRoundEndsAfterAllSteps", "round, step 3: the primary waits for QEMU's reports",
-				"sleep(ctx, faultDelay)", "sleep(ctx, 0)"},
+				"bounded.Sleep(ctx, faultDelay)", "bounded.Sleep(ctx, 0)"},
 			{"round-dropped-unnoted", "TestRoundEndsAfterAllSteps", "round, step 4: the round is noted before the log forgets",
 				"k.saveRound(s, round, true, files); err != nil", "k.saveRound(s, round, true, files); false"},
 			{"unlogged-primary-keeps-trail", "TestFailedLogEndsBothTrails", "a write that is not logged ends the primary's trail",
