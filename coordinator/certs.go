@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/driver/supervise"
 	"colod/coordinator/witness/etcd"
 	"colod/internal/certs"
+	"colod/internal/util/bounded"
 )
 
 // This file reloads the host's certificates while the daemon runs, and warns before they expire.
@@ -113,7 +114,7 @@ func (d *Daemon) relayRenewalRequests() {
 	}
 	var relayed, relayedChange int64
 	var relayedAt time.Time
-	for d.pause(certificatesEvery) {
+	for bounded.Sleep(d.ctx, certificatesEvery) == nil {
 		request, err := a.ReadRenewalRequest(d.ctx, d.cfg.Node)
 		if err != nil {
 			continue // the supervision reports an unreachable etcd

@@ -13,6 +13,7 @@ import (
 	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair/identity"
 	"colod/coordinator/witness/registry"
+	"colod/internal/util/bounded"
 )
 
 // This file writes this host's entries to the registry, and reads those of the other hosts. The
@@ -82,11 +83,11 @@ func (d *Daemon) keepRegistry() {
 			return
 		case <-t.C:
 		case <-d.changed:
-			if !d.pause(registrySoon) {
+			if bounded.Sleep(d.ctx, registrySoon) != nil {
 				return
 			}
 		case <-d.unknownHost:
-			if !d.pause(registryAfterRefusal) {
+			if bounded.Sleep(d.ctx, registryAfterRefusal) != nil {
 				return
 			}
 		}
@@ -97,16 +98,6 @@ func (d *Daemon) keepRegistry() {
 			default:
 			}
 		}
-	}
-}
-
-// pause waits for the given time. It returns false if the daemon ends meanwhile.
-func (d *Daemon) pause(wait time.Duration) bool {
-	select {
-	case <-d.ctx.Done():
-		return false
-	case <-time.After(wait):
-		return true
 	}
 }
 

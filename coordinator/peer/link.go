@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/certs"
+	"colod/internal/util/bounded"
 	"colod/internal/util/coarse"
 )
 
@@ -422,10 +423,8 @@ func (l *Link) dialLoop() {
 		if time.Since(began) > 2*redialMax {
 			wait = redialMin
 		}
-		select {
-		case <-l.ctx.Done():
+		if bounded.Sleep(l.ctx, wait) != nil {
 			return
-		case <-time.After(wait):
 		}
 		wait = min(2*wait, redialMax)
 	}

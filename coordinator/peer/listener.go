@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"colod/internal/sys/netconn"
+	"colod/internal/util/bounded"
 )
 
 // This file accepts and makes the TCP connections between hosts. Each begins with a preamble of 16
@@ -115,10 +116,8 @@ func (l *Listener) Serve() {
 			ln := l.lns[i]
 			l.mu.Unlock()
 			for ln == nil {
-				select {
-				case <-l.ctx.Done():
+				if bounded.Sleep(l.ctx, listenEvery) != nil {
 					return
-				case <-time.After(listenEvery):
 				}
 				if ln, _ = l.open(i); ln != nil {
 					l.log.Info().Stringer("listen", ln.Addr()).Msg("other hosts can connect to this address now")
@@ -158,10 +157,8 @@ func (l *Listener) accept(ln net.Listener) {
 			// The process may be out of file descriptors. Other connections may be closed
 			// meanwhile.
 			l.log.Warn().Err(err).Msg("cannot accept a connection")
-			select {
-			case <-l.ctx.Done():
+			if bounded.Sleep(l.ctx, 100*time.Millisecond) != nil {
 				return
-			case <-time.After(100 * time.Millisecond):
 			}
 			continue
 		}

@@ -12,6 +12,8 @@ import (
 	"colod/coordinator/host/carry"
 	"colod/coordinator/pair"
 	"colod/coordinator/trial"
+	"colod/internal/util/bounded"
+	"colod/internal/util/coarse"
 )
 
 // This file checks in the background whether this host could run a secondary of the VMs of which it
@@ -39,7 +41,7 @@ func (r *Roster) ListUncarried() map[string]string {
 func (r *Roster) watchCarrying() {
 	var lastInputs string
 	var due time.Time
-	for r.pause(time.Second) {
+	for bounded.Sleep(r.ctx, coarse.Shorten(time.Second)) == nil {
 		hosts := r.listCandidateVMs()
 		inputs := fmt.Sprint(r.site.Digest(), hosts)
 		// Check only if the description or the VMs' hosts have changed, or if the next check is

@@ -10,6 +10,8 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver/supervise"
 	"colod/coordinator/pair"
+	"colod/internal/util/bounded"
+	"colod/internal/util/coarse"
 	"colod/internal/util/termsafe"
 )
 
@@ -121,7 +123,7 @@ func (r *Roster) explainIdle(name string) string {
 // retryIdlePairs keeps trying to give each idle VM a driver, because somebody may supply what the
 // VM lacks. It runs until the daemon ends.
 func (r *Roster) retryIdlePairs() {
-	for r.pause(retryPairs) {
+	for bounded.Sleep(r.ctx, coarse.Shorten(retryPairs)) == nil {
 		r.changing.Lock()
 		r.mu.RLock()
 		left := slices.Clone(r.idle)

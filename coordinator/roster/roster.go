@@ -31,7 +31,6 @@ import (
 	"colod/coordinator/site/placement"
 	"colod/coordinator/witness"
 	"colod/coordinator/witness/registry"
-	"colod/internal/util/coarse"
 )
 
 // Daemon has what concerns the whole host, and so needs several of its parts. The roster calls
@@ -263,16 +262,6 @@ func (r *Roster) takeOut(name string) *driver.Driver {
 	delete(r.drivers, name)
 	r.order = slices.DeleteFunc(r.order, func(other string) bool { return other == name })
 	return d
-}
-
-// pause waits, and reports false if the daemon ends meanwhile.
-func (r *Roster) pause(d time.Duration) bool {
-	select {
-	case <-r.ctx.Done():
-		return false
-	case <-coarse.After(d):
-		return true
-	}
 }
 
 // MakeBoot returns a new number for a run of colod, or of one driver. It has 48 bits, because it is

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/site"
 	"colod/internal/util/atomicfile"
+	"colod/internal/util/bounded"
 )
 
 // This file prepares the start of a stopped VM. Settings that change the VM's machine are pending
@@ -145,17 +146,16 @@ func (r *Roster) isVMOff(ctx context.Context, name string) bool {
 // received each other's status.
 func (r *Roster) awaitDriver(ctx context.Context, name string) {
 	idle := pair.Idle.String()
-	for began := time.Now(); ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+	began := time.Now()
+	_ = bounded.Poll(ctx, 10*time.Millisecond, func() (bool, error) {
 		st, ok := r.daemon.PairStatus(name)
 		limit := time.Second
 		if st.State == idle && st.Generation == 0 { // a start would be refused
 			limit += r.cfg.Arbiter.Limit()
 		}
 		areReady := st.State != idle && (!st.Peer.Up || st.Peer.State != idle)
-		if !ok || areReady || time.Since(began) > limit {
-			return
-		}
-	}
+		return !ok || areReady || time.Since(began) > limit, nil
+	})
 }
 
 // makeAddedImages makes the missing images of the disks that colod disk add has given a VM. If the

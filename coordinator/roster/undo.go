@@ -19,6 +19,8 @@ import (
 	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/site"
+	"colod/internal/util/bounded"
+	"colod/internal/util/coarse"
 	"colod/qmp"
 )
 
@@ -42,7 +44,7 @@ const (
 // as after a power cut. It runs until the daemon ends.
 func (r *Roster) watchStarts() {
 	tried := map[string]time.Time{}
-	for r.pause(watchEvery) {
+	for bounded.Sleep(r.ctx, coarse.Shorten(watchEvery)) == nil {
 		maps.DeleteFunc(tried, func(_ string, at time.Time) bool { return time.Since(at) > undoAgain })
 		for _, d := range r.Drivers() {
 			if tried[d.Name()].IsZero() && findStartFailure(d) != "" {

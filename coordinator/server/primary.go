@@ -16,6 +16,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/host/carry"
+	"colod/internal/util/bounded"
 	"colod/internal/util/coarse"
 )
 
@@ -103,10 +104,8 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 // every is the time between two checks.
 func (s *Server) whileConnected(ctx context.Context, node string, every time.Duration, isRight func() bool) {
 	for s.peers.Connected(node) && isRight() {
-		select {
-		case <-ctx.Done():
+		if bounded.Sleep(ctx, coarse.Shorten(every)) != nil {
 			return
-		case <-coarse.After(every):
 		}
 	}
 }
@@ -165,22 +164,22 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, to string, isRi
 		},
 		ErrorLog: stdlog.New(debugLog{s.log}, "", 0),
 	}
-	p.ServeHTTP(bounded{w, ctx}, r.WithContext(ctx))
+	p.ServeHTTP(closingWriter{w, ctx}, r.WithContext(ctx))
 }
 
-// bounded is a ResponseWriter whose hijacked connection is closed when ctx ends, even if the client
-// keeps its end open.
-type bounded struct {
+// closingWriter is a ResponseWriter whose hijacked connection is closed when ctx ends, even if the
+// client keeps its end open.
+type closingWriter struct {
 	http.ResponseWriter
 	ctx context.Context
 }
 
-func (b bounded) Unwrap() http.ResponseWriter { return b.ResponseWriter }
+func (w closingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-func (b bounded) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, buf, err := http.NewResponseController(b.ResponseWriter).Hijack()
+func (w closingWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buf, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
-		context.AfterFunc(b.ctx, func() { conn.Close() })
+		context.AfterFunc(w.ctx, func() { conn.Close() })
 	}
 	return conn, buf, err
 }

@@ -14,6 +14,7 @@ import (
 	"colod/coordinator/api"
 	"colod/coordinator/driver"
 	"colod/coordinator/pair/restart"
+	"colod/internal/util/bounded"
 )
 
 // Operations that change a VM's disks or settings, or restart it, run one at a time. Each VM has a
@@ -117,15 +118,13 @@ func (s *Server) takeLocalTurn(ctx context.Context, name string) (release func()
 			}
 		}
 	}
-	for ; ctx.Err() == nil; time.Sleep(lookEvery) {
+	_ = bounded.Poll(ctx, lookEvery, func() (bool, error) {
 		busy := o.attempt.Load().isRunning()
 		if d := s.roster.Driver(name); d != nil && !busy {
 			busy = isRestarting(d.ReadWish())
 		}
-		if !busy {
-			break
-		}
-	}
+		return !busy, nil
+	})
 	return func() { <-o.turn }
 }
 

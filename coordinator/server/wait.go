@@ -9,6 +9,7 @@ import (
 	"colod/coordinator/driver"
 	"colod/coordinator/pair/restart"
 	"colod/coordinator/site/hostapi"
+	"colod/internal/util/bounded"
 )
 
 // A command asks here whether a VM is busy, and waits until it is not, instead of being refused. If
@@ -76,9 +77,8 @@ func (s *Server) explainBusy(d *driver.Driver, obstacles []string) string {
 // awaitRoles waits until this host has caught up with a change of the VM's roles, for at most
 // beginWithin.
 func (s *Server) awaitRoles(ctx context.Context, vm string) {
-	for end := time.Now().Add(beginWithin); ctx.Err() == nil && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if d := s.roster.Driver(vm); d == nil || s.explainBusy(d, nil) == "" {
-			return
-		}
-	}
+	_ = bounded.PollFor(ctx, beginWithin, 10*time.Millisecond, func() (bool, error) {
+		d := s.roster.Driver(vm)
+		return d == nil || s.explainBusy(d, nil) == "", nil
+	})
 }
