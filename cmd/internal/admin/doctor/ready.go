@@ -277,7 +277,7 @@ func judgeLoss(add adder, lost string, hosts []api.OverviewHost, running []*api.
 func reserveMemory(free map[string]uint64, survivor string, g *api.OverviewGuest) bool {
 	best := ""
 	for host, bytes := range free {
-		isUnfit := slices.ContainsFunc(g.Status.Verdict.Issues, func(i verdict.Issue) bool { return i.Code == "cannot_carry" && i.Host == host })
+		isUnfit := slices.ContainsFunc(g.Status.Verdict.Issues, func(i verdict.Issue) bool { return i.Code == verdict.CannotCarry && i.Host == host })
 		if host != survivor && !isUnfit && cmp.Or(cmp.Compare(bytes, free[best]), strings.Compare(host, best)) > 0 {
 			best = host
 		}
