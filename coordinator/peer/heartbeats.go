@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"colod/coordinator/config"
@@ -42,16 +41,15 @@ func (s *Set) OpenHeartbeats() {
 		fallback.NoHeartbeats.Report(s.ctx, err.Error())
 		return
 	}
-	// Scheduling returns the heartbeats' scheduling policy. If their memory is not locked, the
-	// reason follows after "; ".
-	how, unlocked, _ := strings.Cut(hb.Scheduling(), "; ")
+	scheduling := hb.Scheduling()
+	how, unlocked := scheduling.Split()
 	if unlocked != "" {
 		fallback.HeartbeatMemory.Report(s.ctx, unlocked)
 	}
-	if len(opt.Command) > 0 && !strings.HasPrefix(how, "SCHED_RR") {
+	if len(opt.Command) > 0 && !scheduling.IsRealtime() {
 		fallback.HeartbeatPriority.Report(s.ctx, "real-time priority is refused, so they run with "+how)
 	}
-	s.log.Debug().Strs("local", hb.Local()).Str("scheduling", hb.Scheduling()).Msg("heartbeats")
+	s.log.Debug().Strs("local", hb.Local()).Str("scheduling", string(scheduling)).Msg("heartbeats")
 	s.hb = hb
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -12,12 +13,28 @@ import (
 // the kernel's own threads (50), such as those of interrupts.
 const rtPriority = 10
 
+// Scheduling describes how the kernel schedules the heartbeats. The heartbeat process sends the text
+// to the daemon, which may be of another release during an upgrade, so its form may not change.
+type Scheduling string
+
+// realtimePolicy begins a Scheduling if the heartbeats have the real-time policy.
+const realtimePolicy = "SCHED_RR"
+
+// IsRealtime reports whether the heartbeats have the real-time policy.
+func (s Scheduling) IsRealtime() bool { return strings.HasPrefix(string(s), realtimePolicy) }
+
+// Split returns the policy, and why the memory of the heartbeats is not locked, or "".
+func (s Scheduling) Split() (policy, unlocked string) {
+	policy, unlocked, _ = strings.Cut(string(s), "; ")
+	return policy, unlocked
+}
+
 // raise gives the calling thread the policy SCHED_RR (sched(7)), or, where that is not allowed, a
 // higher ordinary priority. It returns a description of the result.
 func raise() string {
 	// Threads that this thread creates get the ordinary policy.
 	if err := realtime(0, unix.SCHED_FLAG_RESET_ON_FORK); err == nil {
-		return fmt.Sprintf("SCHED_RR, priority %d", rtPriority)
+		return fmt.Sprintf(realtimePolicy+", priority %d", rtPriority)
 	}
 	const nice = -15
 	if err := unix.Setpriority(unix.PRIO_PROCESS, 0, nice); err == nil {
@@ -55,5 +72,5 @@ func raiseProcess(otherwise string) string {
 			}
 		}
 	}
-	return fmt.Sprintf("SCHED_RR, priority %d, in a process of its own", rtPriority) + unlocked
+	return fmt.Sprintf(realtimePolicy+", priority %d, in a process of its own", rtPriority) + unlocked
 }

@@ -117,7 +117,7 @@ func New(opt Options) (*Service, error) {
 }
 
 // Scheduling says how the kernel schedules the service's thread.
-func (s *Service) Scheduling() string { return s.info().Scheduling }
+func (s *Service) Scheduling() Scheduling { return Scheduling(s.info().Scheduling) }
 
 // Local are the addresses that the paths are bound to.
 func (s *Service) Local() []string {
