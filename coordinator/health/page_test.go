@@ -30,7 +30,7 @@ type describedCode struct {
 // readCodes returns the constants of the block in package verdict whose comment begins with title.
 func readCodes(t *testing.T, title string) (codes []describedCode) {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "verdict/verdict.go", nil, parser.ParseComments|parser.SkipObjectResolution)
+	file, err := parser.ParseFile(token.NewFileSet(), "../api/verdict/verdict.go", nil, parser.ParseComments|parser.SkipObjectResolution)
 	must.OK(t, err)
 	for _, decl := range file.Decls {
 		block, ok := decl.(*ast.GenDecl)
