@@ -24,41 +24,41 @@ import (
 // QEMU reports the writes through a trap: a copy-before-write filter above the quorum. Before the
 // first write to a block of 64 KiB passes, the filter sends the block's old content to its target,
 // and waits. That target is an NBD export of colod, which drops the content and replies when the
-// block's region is in the log. Without a reply the write fails, and QEMU pauses the guest.
+// block's region is in the log. Without a reply the write fails, and QEMU pauses the VM.
 //
-// After the reply colod opens the trap for all that the log has around the block, so that writes
-// there pass at no cost. A trap never closes again, so the log can only shrink after it was
-// replaced.
+// After the reply colod opens the trap for the regions that the log has around the block, so that
+// writes there pass at no cost. A trap never closes again, so the log can only shrink after the
+// trap was replaced.
 
-// Activity is the activity log of a session on the primary's node.
+// Activity is the activity log of a session on the primary's host.
 type Activity struct {
 	layout  *Layout
 	session string
 	log     *activitylog.Log
 	server  *netconn.Group
 	toll    activitylog.Toll
-	failure atomic.Pointer[error] // of the log; it is not used after that
+	failure atomic.Pointer[error] // the log's error; the log is not used after that
 	marking atomic.Int32          // writes that wait for the log
 
 	// opening is held from the choice of ranges until QEMU has opened them, and for a rotation of
 	// the log. Otherwise a range of the retired generation could be opened in the trap of the next
-	// one.
+	// generation.
 	opening chan struct{}
 }
 
 func (l *Layout) activityPath() string { return filepath.Join(l.Dir, "activity.log") }
 
-// ReadActivity returns the file of the last activity log of this node, for [Changes].
+// ReadActivity returns the file of the last activity log of this host, for [Changes].
 func (l *Layout) ReadActivity() ([]byte, error) { return os.ReadFile(l.activityPath()) }
 
-// LogActivity logs the guest's writes from now until [Layout.Leave]; [Layout.Start] comes before.
-// QEMU reports them on the unix socket sock. If the log cannot be written, failed is called before
-// the write goes on without it.
+// LogActivity logs the VM's writes from now until [Layout.Leave]; [Layout.Start] comes before. QEMU
+// reports them on the unix socket sock. If the log cannot be written, failed is called before the
+// write proceeds without the log.
 //
-// Call [Layout.FlushPrimary] first. The guest would otherwise wait while QEMU writes the images
-// out, and without the NBD server that it names, each block of 64 KiB has to be reported.
+// Call [Layout.FlushPrimary] first. The VM would otherwise wait while QEMU writes the images out,
+// and without the NBD server that FlushPrimary names, each block of 64 KiB has to be reported.
 //
-// The guest cannot write after the result is closed, so call Leave first. The result may be non-nil
+// The VM cannot write after the result is closed, so call Leave first. The result may be non-nil
 // with an error.
 func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, failed func(error)) (*Activity, error) {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
@@ -100,7 +100,8 @@ func (l *Layout) LogActivity(ctx context.Context, q QMP, session, sock string, f
 // HoldsWrite reports whether a write of the VM waits for the log. A nil Activity holds none.
 func (a *Activity) HoldsWrite() bool { return a != nil && a.marking.Load() > 0 }
 
-// markWait is how long a write waits for the log. It is shorter than a QEMU may stand still.
+// markWait is how long a write waits for the log. It is shorter than the time for which a QEMU may
+// hang.
 const markWait = 3 * time.Second
 
 func (a *Activity) markWrite(disk int, r nbd.Range) error {
@@ -126,16 +127,16 @@ func (a *Activity) accept(listener net.Listener, sinks map[string]nbd.Sink) {
 		if a.server.Own(conn) {
 			a.server.Go(func() {
 				defer a.server.Drop(conn)
-				// After an error QEMU connects again, or pauses the guest.
+				// After an error QEMU connects again, or pauses the VM.
 				_ = nbd.ServeSink(conn, func(name string) (nbd.Sink, bool) { s, ok := sinks[name]; return s, ok })
 			})
 		}
 	}
 }
 
-// openTraps opens the traps for what the log has taken in, until the log is closed. It cannot be a
-// part of the reply to a trap: while QEMU waits for all writes to end, its NBD server takes no
-// request.
+// openTraps opens the traps for the regions that the log has recorded, until the log is closed. It
+// cannot be a part of the reply to a trap: while QEMU waits for all writes to end, its NBD server
+// takes no request.
 func (a *Activity) openTraps(server string) {
 	ctx := a.server.Context()
 	var openers [MaxDisks]*nbd.Client
@@ -149,8 +150,8 @@ func (a *Activity) openTraps(server string) {
 	}
 	for a.log.AwaitOpenable(ctx) && a.lockOpening(ctx) == nil {
 		for _, o := range a.log.TakeOpenable() {
-			// The connection ends with its trap. If the next one fails too, the trap reports the
-			// range again.
+			// The connection ends with its trap. If the next connection fails too, the trap reports
+			// the range again.
 			if c := openers[o.Disk]; c != nil && c.Trim(o.Range) == nil {
 				continue
 			}
@@ -197,7 +198,8 @@ func (a *Activity) Close() {
 	}
 }
 
-// Size is that of the regions in the log, in bytes. Beyond 8 GiB it is no more than the disks hold.
+// Size is the size of the regions in the log, in bytes. Beyond 8 GiB it is no more than the disks
+// hold.
 func (a *Activity) Size() int64 {
 	data := a.layout.measureData()
 	a.log.SetData(data)
@@ -217,8 +219,9 @@ func (a *Activity) replaceTraps(ctx context.Context, q QMP) error {
 	return nil
 }
 
-// BeginRound starts a round, whose number is above all earlier ones and above 1. When it returns,
-// every write is either complete or recorded anew, in the log and in a bitmap with that number.
+// BeginRound starts a round, whose number is above all earlier rounds' and above 1. When it
+// returns, every write is either complete or recorded again, in the log and in a bitmap with that
+// number.
 func (a *Activity) BeginRound(ctx context.Context, q QMP, round uint64) error {
 	for _, i := range a.layout.replicated() {
 		if err := addBitmap(ctx, q, nodeDisk(i), bitmapName(a.session, round), false); err != nil {
@@ -262,7 +265,7 @@ func (a *Activity) EndRound(ctx context.Context, do Do, round uint64) error {
 // Do runs a short step on QEMU's monitor, while nobody else changes the block graph.
 type Do func(context.Context, func(context.Context, QMP) error) error
 
-// Directly is the Do of a caller who has the monitor for itself.
+// Directly is the Do of a caller that has the monitor for itself.
 func Directly(q QMP) Do {
 	return func(ctx context.Context, step func(context.Context, QMP) error) error { return step(ctx, q) }
 }
@@ -270,8 +273,8 @@ func Directly(q QMP) Do {
 const flushPrefix = "colod-flushed-"
 
 // FlushPrimary returns when the completed writes to a primary's own images are durable. It uses
-// QEMU's NBD server on the unix socket server, because a flush by the monitor would stall the
-// guest, and one through the quorum would hide an error.
+// QEMU's NBD server on the unix socket server, because a flush by the monitor would stall the VM,
+// and a flush through the quorum would hide an error.
 func (l *Layout) FlushPrimary(ctx context.Context, do Do, server string) error {
 	l.server.Store(&server)
 	err := do(ctx, func(ctx context.Context, q QMP) error {
@@ -312,7 +315,7 @@ func (l *Layout) flushExports(ctx context.Context, sock, prefix string) error {
 	return nil
 }
 
-// Logged reports whether the guest of this QEMU needs an activity log to write.
+// Logged reports whether the VM in this QEMU needs an activity log to write.
 func (l *Layout) Logged(ctx context.Context, q QMP) (bool, error) {
 	ns, err := nodes(ctx, q)
 	return slices.ContainsFunc(l.replicated(), func(i int) bool { _, there := ns[nodeLog(i)]; return there }), err

@@ -17,12 +17,15 @@ import (
 	"colod/internal/util/sparse"
 )
 
-// aside is where the former image is kept while another node's is copied to the disk's path.
+// This file keeps a host's former images, under another name, while another host's images are
+// copied in their place. An operator can then still choose the former images.
+
+// aside is where the former image is kept while another host's is copied to the disk's path.
 func (d *Disk) aside() string { return d.place() + ".former" }
 
-// Blank reports whether no guest has used the image, as when qemu-img create has made it. Of a raw
-// one only the beginning is looked at, where a guest's system keeps what it finds the rest by:
-// partition tables, and the labels of file systems.
+// Blank reports whether no VM has used the image, as when qemu-img create has made it. Of a raw
+// image only the beginning is read, where an operating system keeps partition tables, and the
+// labels of file systems.
 func (d *Disk) Blank() (bool, error) {
 	f, err := os.Open(d.Path)
 	if err != nil {
@@ -35,8 +38,8 @@ func (d *Disk) Blank() (bool, error) {
 	return empty(f, 0, 64<<10+4096)
 }
 
-// IsEmpty reports whether the image is absent, or known to hold no data. A block device is if it is
-// [Disk.Blank], because that is how a person clears one.
+// IsEmpty reports whether the image is absent, or known to hold no data. A block device is empty if
+// it is [Disk.Blank], because that is how a person clears a device.
 func (d *Disk) IsEmpty() bool {
 	if blank, err := d.Blank(); err != nil || !blank {
 		return errors.Is(err, fs.ErrNotExist)
@@ -59,9 +62,9 @@ func (d *Disk) IsEmpty() bool {
 	return sparse.IsZero(f)
 }
 
-// blankQCOW2 reports whether no cluster of the guest's is allocated: the entries of the first table
-// are all 0 (QEMU docs/interop/qcow2.txt: bytes 36 to 39 are its size in entries of 8 bytes, 40 to
-// 47 its offset).
+// blankQCOW2 reports whether no cluster of the VM's data is allocated: the entries of the first
+// table are all 0 (QEMU docs/interop/qcow2.txt: bytes 36 to 39 are its size in entries of 8 bytes,
+// 40 to 47 its offset).
 func blankQCOW2(f *os.File) (bool, error) {
 	var h [48]byte
 	if _, err := f.ReadAt(h[:], 0); err != nil && !errors.Is(err, io.EOF) {
@@ -88,10 +91,10 @@ func empty(f io.ReaderAt, off, n int64) (bool, error) {
 	return true, nil
 }
 
-// SetAside keeps the images here until the copy that takes their place is whole, if one of them may
-// hold something that exists nowhere else: all that there are, or none. strange says which nobody
-// here knows, doubtful that all may be better than what will be copied. Former images that are kept
-// already stay.
+// SetAside keeps this host's images until the copy that replaces them is complete, if one of them
+// may hold something that exists nowhere else. It keeps all images or none. strange marks the
+// images that this host does not know, and doubtful says that all images may be better than the
+// copy. Former images that are kept already stay.
 func (l *Layout) SetAside(strange []bool, doubtful bool) error {
 	moves, whole, err := l.toSetAside(strange, doubtful)
 	if err != nil || len(moves) == 0 {
@@ -136,14 +139,14 @@ func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 				"make room, or delete them if nobody needs them", i, ErrImage, d.Path, ErrCannotKeep, lacks)
 		}
 	}
-	for _, i := range moves { // a crash at the end of an earlier copy may have left older ones
+	for _, i := range moves { // a crash at the end of an earlier copy may have left older former images
 		if err := atomicfile.Rename(l.Disks[i].aside(), l.Disks[i].keptName()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("disk %d: keep a former image: %w", i, err)
 		}
 	}
 	name := (*Disk).aside
 	err := l.update(true, func(g *Ledger) {
-		if g.Copying != "" { // a forced start goes back to former images, so half a copy must not become one
+		if g.Copying != "" { // a forced start goes back to former images, so half a copy must not become a former image
 			name, whole = (*Disk).keptName, false
 		}
 		g.Given, g.Base, g.Aside = "", "", whole
@@ -153,14 +156,14 @@ func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 	}
 	for _, i := range moves {
 		d := &l.Disks[i]
-		if err := atomicfile.SyncFiles(d.place()); err != nil { // a VM that was killed has not
+		if err := atomicfile.SyncFiles(d.place()); err != nil { // a QEMU that was killed has not synced the image
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
 		if err := atomicfile.Rename(d.place(), name(d)); err != nil {
 			return fmt.Errorf("disk %d: keep the former image: %w", i, err)
 		}
 		if whole && !strange[i] {
-			_ = d.cloneFormer() // without it, all is copied
+			_ = d.cloneFormer() // without the clone, the whole disk is copied
 		}
 	}
 	return nil
@@ -171,7 +174,7 @@ func moveAside(l *Layout, moves []int, whole bool, strange []bool) error {
 var ErrCannotKeep = errors.New("it may hold something that exists nowhere else, and the VM's disk would be copied over it")
 
 // toSetAside returns the images that are to be renamed. whole says that they are, with those that
-// are kept already, all disks of the guest.
+// are kept already, all disks of the VM.
 func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole bool, err error) {
 	g, err := l.Ledger()
 	if err != nil && !errors.Is(err, ErrLedger) {
@@ -205,17 +208,17 @@ func (l *Layout) toSetAside(strange []bool, doubtful bool) (moves []int, whole b
 	return moves, kept+len(moves) == len(l.replicated()), nil
 }
 
-// fileSystem tells that of the image from others.
+// fileSystem returns the device number of the image's file system.
 func (d *Disk) fileSystem() uint64 {
 	var st unix.Stat_t
-	_ = unix.Stat(filepath.Dir(d.place()), &st) // of one that is not there, freeSpace says so
+	_ = unix.Stat(filepath.Dir(d.place()), &st) // freeSpace reports a directory that is missing
 	return st.Dev
 }
 
-// KeepsFormer reports whether the former images are there that an unfinished copy has taken the
-// place of.
+// KeepsFormer reports whether the former images that an unfinished copy has replaced are still
+// there.
 func (l *Layout) KeepsFormer() bool {
-	if g, err := l.Ledger(); err == nil && g.Aside && g.Copying == "" { // those that were not renamed yet are in their place
+	if g, err := l.Ledger(); err == nil && g.Aside && g.Copying == "" { // images that were not renamed yet are still at the disks' paths
 		return true
 	}
 	for _, i := range l.replicated() {
@@ -226,8 +229,8 @@ func (l *Layout) KeepsFormer() bool {
 	return true
 }
 
-// KeepAside has the former images stay when the new ones are whole, and returns their paths. Those
-// that were kept earlier stay too.
+// KeepAside keeps the former images although the new ones are complete, and returns their paths.
+// Images that were kept earlier stay too.
 func (l *Layout) KeepAside() (kept []string, err error) {
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
@@ -242,7 +245,8 @@ func (l *Layout) KeepAside() (kept []string, err error) {
 	return kept, nil
 }
 
-// HasFormer reports whether there are former images although those at the disks' paths are whole.
+// HasFormer reports whether there are former images although the images at the disks' paths are
+// complete.
 func (l *Layout) HasFormer() bool {
 	g, err := l.Ledger()
 	return err == nil && g.Copying == "" && !g.Aside && slices.ContainsFunc(l.replicated(), func(i int) bool {
@@ -251,7 +255,7 @@ func (l *Layout) HasFormer() bool {
 	})
 }
 
-// DropFormer removes the former images, unless those that take their place are not whole.
+// DropFormer removes the former images, unless the images that replace them are incomplete.
 func (l *Layout) DropFormer() error {
 	if !l.HasFormer() {
 		return nil
@@ -265,8 +269,8 @@ func (l *Layout) DropFormer() error {
 	return errors.Join(errs...)
 }
 
-// Choose makes the images here those to start the guest from, as an operator has decided, whatever
-// other nodes have. Of an unfinished copy the former images take the place, if they were kept.
+// Choose makes this host's images the ones to start the VM from, as an operator has decided,
+// whatever other hosts have. The former images replace an unfinished copy, if they were kept.
 func (l *Layout) Choose() error {
 	g, err := l.Ledger()
 	if err != nil && !errors.Is(err, ErrLedger) {
@@ -286,7 +290,7 @@ func (l *Layout) Choose() error {
 		if !l.KeepsFormer() {
 			return fmt.Errorf("start from the disks of this host: %w of those of host %s, and the former ones were not all kept", ErrUnfinished, g.From)
 		}
-		if err := l.update(true, func(g *Ledger) { g.Copying, g.Aside = "", true }); err != nil { // once begun, it can be tried again
+		if err := l.update(true, func(g *Ledger) { g.Copying, g.Aside = "", true }); err != nil { // an interrupted Choose can be repeated
 			return err
 		}
 		for _, i := range l.replicated() {

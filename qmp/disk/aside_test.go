@@ -30,7 +30,7 @@ func occupy(t *testing.T, d *Disk) {
 	must.OK(t, os.Rename(d.Path+".new", d.Path))
 }
 
-// TestBlank: an image as qemu-img makes it is told from one that a guest has used.
+// TestBlank: an image as qemu-img makes it is told from one that a VM has used.
 func TestBlank(t *testing.T) {
 	for _, format := range []string{Raw, QCOW2} {
 		_, d := imageLayout(t, format)
@@ -73,7 +73,7 @@ func TestFormerImage(t *testing.T) {
 	}
 }
 
-// TestUndamagedImageStays: the images of the last node with undamaged disks outlive this copy and
+// TestUndamagedImageStays: the images of the last host with undamaged disks outlive this copy and
 // later ones.
 func TestUndamagedImageStays(t *testing.T) {
 	l, d := imageLayout(t, Raw)
@@ -106,7 +106,7 @@ func TestNoRoomForTheFormerImage(t *testing.T) {
 	}
 }
 
-// twoImages is a guest with a system disk, which it has used, and a data disk that is a link to a
+// twoImages is a VM with a system disk, which it has used, and a data disk that is a link to a
 // blank image.
 func twoImages(t *testing.T, dir string) (l *Layout, holds func(i int, want byte)) {
 	t.Helper()
@@ -127,7 +127,7 @@ func twoImages(t *testing.T, dir string) (l *Layout, holds func(i int, want byte
 	}
 }
 
-// halfCopy has another node's disks copied over those here, and the copy interrupted.
+// halfCopy has another host's disks copied over those here, and the copy interrupted.
 func (l *Layout) halfCopy(t *testing.T) {
 	t.Helper()
 	err := l.SetAside([]bool{false, false}, true)
@@ -137,9 +137,9 @@ func (l *Layout) halfCopy(t *testing.T) {
 	must.OK(t, errors.Join(err, l.BeginCopy("s", "a")))
 }
 
-// TestFormerImagesTogether: a guest's former images are kept together, also those that are blank or
-// behind a link. A guest can be started from them, even if an earlier attempt was interrupted, and
-// all are gone when the copy is complete.
+// TestFormerImagesTogether: a VM's former images are kept together, also those that are blank or
+// behind a link. A VM can be started from them, even if an earlier attempt was interrupted, and all
+// are gone when the copy is complete.
 func TestFormerImagesTogether(t *testing.T) {
 	dir := t.TempDir()
 	l, holds := twoImages(t, dir)
@@ -212,7 +212,7 @@ func TestHalfACopyIsNotKept(t *testing.T) {
 	}
 }
 
-// TestSparedImagesAreKept: a copy that has found damage on the other node before it wrote anything
+// TestSparedImagesAreKept: a copy that has found damage on the other host before it wrote anything
 // leaves the good images here.
 func TestSparedImagesAreKept(t *testing.T) {
 	l, _ := twoImages(t, t.TempDir())

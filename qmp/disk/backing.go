@@ -15,8 +15,8 @@ func (d *Disk) basedOn() []string {
 	return qmp.BasedOn([]string{d.Path}, nil)
 }
 
-// allowedBacking returns the backing files of a disk that may be read. The error names one that may
-// not.
+// allowedBacking returns the backing files of a disk that may be read. The error names a file that
+// may not.
 func (l *Layout) allowedBacking(d *Disk) ([]string, error) {
 	if d.Format != QCOW2 {
 		return nil, nil
@@ -24,8 +24,8 @@ func (l *Layout) allowedBacking(d *Disk) ([]string, error) {
 	return l.Backing.Allowed(d.Path, l.Private)
 }
 
-// backingFiles returns what qemu-img may read besides files: the backing files of the guest's disks
-// among them. Snapshots have none, and callers name those of overlays.
+// backingFiles returns what qemu-img may read besides files: the backing files of the VM's disks
+// among them. Snapshots have none, and callers name the backing files of overlays.
 func (l *Layout) backingFiles(files []string) (all []string) {
 	for i := range l.Disks {
 		if d := &l.Disks[i]; slices.Contains(files, d.Path) || slices.Contains(files, d.place()) {

@@ -12,7 +12,7 @@ import (
 	"colod/qmp"
 )
 
-// TestRollbackOfRawDiskWithHeader: a guest cannot forbid its rollback by writing a qcow2 header.
+// TestRollbackOfRawDiskWithHeader: a VM cannot forbid its rollback by writing a qcow2 header.
 func TestRollbackOfRawDiskWithHeader(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)

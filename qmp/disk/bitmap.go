@@ -10,13 +10,13 @@ import (
 	"colod/qmp"
 )
 
-// Changes are recorded in bitmaps of the quorum node, which live in QEMU's memory: one that
-// records, and the one before it. They begin when the two images are equal, and are renewed from
-// time to time while the pair is protected, so that they stay small. The older one is kept for one
-// interval more: a write that has reached the image here and not yet the other one when the newer
-// one began is in the older.
+// Changes are recorded in bitmaps of the quorum node, which live in QEMU's memory: the present
+// bitmap, and the one before it. They begin when the two images are equal, and are renewed from
+// time to time while the VM is protected, so that they stay small. The older bitmap is kept for one
+// more interval. It has each write that had reached this host's image, but not yet the other image,
+// when the newer bitmap began.
 //
-// A name is "colod.SESSION.NUMBER". granularity is QEMU's default for large clusters.
+// A bitmap's name is "colod.SESSION.NUMBER". granularity is QEMU's default for large clusters.
 const granularity = 64 << 10
 
 const bitmapPrefix = "colod."
@@ -41,7 +41,8 @@ func parseBitmap(name string) (session string, n uint64, ok bool) {
 	return rest[:i], n, err == nil
 }
 
-// bitmapsOf returns the numbers of a session's bitmaps on a node, and the names of all of ours.
+// bitmapsOf returns the numbers of a session's bitmaps on a block node, and the names of all of
+// colod's bitmaps there.
 func bitmapsOf(n blockNode, session string) (numbers []uint64, all []string) {
 	for _, b := range n.Bitmaps {
 		s, num, ok := parseBitmap(b.Name)
@@ -58,7 +59,7 @@ func bitmapsOf(n blockNode, session string) (numbers []uint64, all []string) {
 }
 
 // Knows reports whether this QEMU has recorded everything that was written to every replicated disk
-// since the copies of that session were equal.
+// since the images of that session were equal.
 func (l *Layout) Knows(ctx context.Context, q QMP, session string) (bool, error) {
 	if session == "" || !l.Replicates() {
 		return false, nil
@@ -75,8 +76,8 @@ func (l *Layout) Knows(ctx context.Context, q QMP, session string) (bool, error)
 	return true, nil
 }
 
-// Renew begins new bitmaps and forgets all but the last of the old ones. To be called now and then
-// while the pair is protected.
+// Renew begins new bitmaps and forgets all but the last of the old ones. Call it from time to time
+// while the VM is protected.
 func (l *Layout) Renew(ctx context.Context, q QMP, session string) error {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -100,7 +101,7 @@ func (l *Layout) Renew(ctx context.Context, q QMP, session string) error {
 	return nil
 }
 
-// replaceBitmaps begins the first bitmap of a session and forgets those of others.
+// replaceBitmaps begins the first bitmap of a session and forgets the bitmaps of other sessions.
 func (l *Layout) replaceBitmaps(ctx context.Context, q QMP, i int, session string) error {
 	if err := addBitmap(ctx, q, nodeDisk(i), bitmapName(session, 1), false); err != nil {
 		return err

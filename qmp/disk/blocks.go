@@ -18,56 +18,57 @@ import (
 	"colod/qmp/nbd"
 )
 
-// Two images are compared by digests of their blocks, which are as large as what a bit of QEMU's
-// bitmaps stands for.
+// Two images are compared by digests of their blocks, which are as large as the range of one bit in
+// QEMU's bitmaps.
 //
-// A digest is the tag of AES-128-GCM over the block as additional data. Its key is one that only
-// the two nodes know, and is used for one comparison: two blocks that differ, chosen by whoever
-// writes them in a guest, have the same digest with a probability of 2^-116 (NIST SP 800-38D: a
-// block of 2^12 words of 128 bits).
+// A digest is the tag of AES-128-GCM over the block as additional data. Its key is known only to
+// the two hosts, and is used for one comparison: two blocks that differ, chosen by whoever writes
+// them in a VM, have the same digest with a probability of 2^-116 (NIST SP 800-38D: a block of 2^12
+// words of 128 bits).
 
 // Digests names this way to compare in an [Offer].
 const Digests = "gcm-64k"
 
 const (
 	blockSize = granularity
-	chunkSize = 16 << 20  // what is asked for at a time
-	readSize  = 512 << 10 // what is read at a time, by each reader
-	readers   = 4         // a guest's own request waits for what they have asked for
+	chunkSize = 16 << 20  // bytes whose digests are asked for at a time
+	readSize  = 512 << 10 // bytes that each reader reads at a time
+	readers   = 4         // few, because the VM's own requests wait behind the readers'
 	digestLen = 16
 )
 
 type digest [digestLen]byte
 
-// blocks is how many n bytes are.
+// blocks returns how many blocks n bytes take.
 func blocks(n int) int { return (n + blockSize - 1) / blockSize }
 
-// unread is the place holder of a block that cannot be read, which differs from every other.
+// unread is the placeholder digest of a block that cannot be read, which counts as different from
+// every digest.
 var unread = digest{0: 0xff, 15: 0xff}
 
 var zeros [blockSize]byte
 
 // source is a connection to an image; *nbd.Client is one.
 type source interface {
-	// Read fills p, or says that all of it is a hole.
+	// Read fills p, or reports that all of it is a hole.
 	Read(p []byte, off int64) (hole bool, err error)
-	// Data tells where something else than zeros may be, without reading it.
+	// Data calls do for each range where anything but zeros may be, without reading it.
 	Data(do func(nbd.Range)) error
 	Close() error
 }
 
-// image is one with several connections, one for each reader.
+// image is an NBD export with several connections, one for each reader.
 type image struct {
 	open func() (source, error)
 	size int64
-	data []uint64 // a bit for each block that may hold something else than zeros
+	data []uint64 // a bit for each block that may hold anything but zeros
 
 	mu     sync.Mutex
 	conns  []source
 	closed bool
 }
 
-// newImage looks where the image's data are. What is written later is not looked for.
+// newImage connects, and asks where the image has data. It misses what is written later.
 func newImage(size int64, open func() (source, error)) (*image, error) {
 	m := &image{open: open, size: size, data: make([]uint64, (size/blockSize)/64+1)}
 	c, err := m.connect()
@@ -105,7 +106,7 @@ func (m *image) connect() (source, error) {
 	return c, nil
 }
 
-// close ends its readers' requests, too.
+// close closes all connections, which also ends the readers' requests.
 func (m *image) close() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,7 +116,7 @@ func (m *image) close() {
 	}
 }
 
-// next is the first row of blocks with data from the i-th to before the end-th.
+// next returns the first run of blocks with data, from block i to before block end.
 func (m *image) next(i, end int64) (from, to int64) {
 	has := func(i int64) bool { return m.data[i/64]&(1<<(i%64)) != 0 }
 	for from = i; from < end && !has(from); from++ {
@@ -132,11 +133,11 @@ func (m *image) holds(part nbd.Range) bool {
 	return first < end
 }
 
-// digester makes the digests of one node. Both have to ask it for the same chunks in the same
-// order.
+// digester makes the digests of one host. Both hosts have to ask their digesters for the same
+// chunks in the same order.
 type digester struct {
 	aead  cipher.AEAD
-	n     uint32 // chunks up to now: no nonce is used twice
+	n     uint32 // chunks so far, so that no nonce is used twice
 	jobs  chan *task
 	ended sync.WaitGroup
 	share share
@@ -149,16 +150,16 @@ type task struct {
 	off  int64
 	size int
 	n    uint32
-	data bool // there may be some here
+	data bool // the chunk may hold data on this host
 
-	done chan struct{} // closed when the rest is there
+	done chan struct{} // closed when all and err are set
 	all  []digest
 	err  error
 }
 
-// newDigester starts readers that leave the processors to others: they come after colod's other
-// threads, and together use half a processor at most. QEMU needs about as much to read. end stops
-// them.
+// newDigester starts readers that leave the processors to others: they have a lower priority than
+// colod's other threads, and together use half a processor at most. QEMU needs about as much time
+// to serve the reads. end stops the readers.
 func newDigester(secret [sha256.Size]byte, salt []byte) *digester {
 	key := sha256.Sum256(append(secret[:], salt...))
 	block, err := aes.NewCipher(key[:16])
@@ -173,7 +174,7 @@ func newDigester(secret [sha256.Size]byte, salt []byte) *digester {
 	for range readers {
 		d.ended.Go(func() {
 			_ = osthread.Throwaway(func() error { // it returns no error
-				_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), 10) // less is no harm
+				_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), 10) // a failure does no harm
 				d.work()
 				return nil
 			})
@@ -182,7 +183,7 @@ func newDigester(secret [sha256.Size]byte, salt []byte) *digester {
 	return d
 }
 
-// end is called when no job is started any more, and the images are closed.
+// end stops the readers. Call it after the last job has started and the images are closed.
 func (d *digester) end() {
 	close(d.jobs)
 	d.ended.Wait()
@@ -206,8 +207,8 @@ func (d *digester) work() {
 	}
 }
 
-// start begins with n bytes at off, at most chunkSize of them; off is a multiple of blockSize. At
-// most ahead jobs may wait.
+// start begins to make the digests of n bytes at off, at most chunkSize of them; off is a multiple
+// of blockSize. At most ahead jobs may wait.
 func (d *digester) start(from *image, off int64, n int) *task {
 	d.n++
 	j := &task{from: from, off: off, size: n, n: d.n, done: make(chan struct{})}
@@ -268,7 +269,7 @@ type share struct {
 	used  time.Duration
 }
 
-// use waits until so much more is within half a processor.
+// use adds cpu to the used time, and waits until the sum is within half a processor.
 func (s *share) use(cpu time.Duration) {
 	s.mu.Lock()
 	s.used += cpu
@@ -283,8 +284,8 @@ func (s *share) use(cpu time.Duration) {
 	}
 }
 
-// order returns the k-th of n chunks to compare. They are taken from all over the disk, so that the
-// first ones tell of it all.
+// order returns a function that gives the k-th of n chunks to compare. The chunks are taken from
+// all over the disk, so that the first ones are a sample of the whole disk.
 func order(n int) func(k int) int {
 	step := max(1, int(math.Round(float64(n)*0.618)))
 	for gcd(step, n) != 1 {

@@ -11,24 +11,24 @@ import (
 	"colod/qmp/nbd"
 )
 
-// Changes says where the images of two nodes may differ that were last equal in a session: in the
+// Changes says where two hosts' images, which were last equal in a session, may differ: in the
 // regions of the session's activity log, and in what this QEMU has recorded since.
 type Changes struct {
 	// Strict makes a difference elsewhere an [ErrUnexplained] of [Layout.Start], which then leaves
-	// the other node's images as they are. Without it, all is compared.
+	// the other host's images as they are. Without Strict, the whole disks are compared then.
 	Strict bool
 
 	session string
 	logged  [][]nbd.Range // for each disk; nil: this QEMU was the primary, and its bitmaps have it all
 }
 
-// Trail is a node's place in the last session in which its images were equal to another node's.
-// A node that offers one vouches that only the session's primary has written its images since.
+// Trail is a host's place in the last session in which its images were equal to another host's. A
+// host that offers a trail vouches that only the session's primary has written its images since.
 type Trail struct {
 	Session string `json:"session"`
-	// Round is the last one at which both images were flushed, as far as the node knows.
+	// Round is the last round at which both images were flushed, as far as the host knows.
 	Round   uint64 `json:"round"`
-	Primary bool   `json:"primary,omitempty"` // the node has the session's activity log
+	Primary bool   `json:"primary,omitempty"` // the host has the session's activity log
 }
 
 // Record begins bitmaps of what is written to the images here after they have left a trail. Nothing
@@ -42,10 +42,10 @@ func (l *Layout) Record(ctx context.Context, q QMP, t Trail) error {
 	return nil
 }
 
-// RecordBoot is Record for a guest that was just started. It records nothing if the guest has
-// written already.
+// RecordBoot is Record for a VM that was just started. It records nothing if the VM has written
+// already.
 func (l *Layout) RecordBoot(ctx context.Context, q QMP, t Trail) error {
-	// The bitmaps get the name that counts only when it is known that they are in time.
+	// The bitmaps get their real name only when it is known that they began before the first write.
 	const early = "colod-boot"
 	var errs []error
 	var rename []obj
@@ -77,8 +77,8 @@ func (l *Layout) RecordBoot(ctx context.Context, q QMP, t Trail) error {
 	return errors.Join(errs...)
 }
 
-// ChangesSince returns where the images of a node with that trail may differ from those here, or
-// why that is not known. log is that node's [Layout.ReadActivity], if it was the primary.
+// ChangesSince returns where the images of a host with that trail may differ from those here, or
+// why that is not known. log is that host's [Layout.ReadActivity], if it was the primary.
 func (l *Layout) ChangesSince(ctx context.Context, q QMP, other Trail, log []byte) (*Changes, error) {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -89,8 +89,8 @@ func (l *Layout) ChangesSince(ctx context.Context, q QMP, other Trail, log []byt
 		asPrimary, _ := bitmapsOf(ns[nodeDisk(i)], other.Session)
 		since, _ := bitmapsOf(ns[nodeBase(i)], other.Session+givenSuffix)
 		var fits bool
-		// The secondary notes a round first, so it is at most one ahead. Any other distance means
-		// that a host was set back to an earlier state.
+		// The secondary notes a round first, so it is at most one round ahead. Any other distance
+		// means that a host was set back to an earlier state.
 		switch {
 		case len(asPrimary) > 0:
 			fits = !other.Primary && asPrimary[0] <= other.Round

@@ -12,31 +12,33 @@ import (
 	"colod/qmp/nbd"
 )
 
-// The primary's node asks the other one for the digests of one chunk after the other, some ahead,
-// so that both read at the same time. The connection begins with a salt for the key. A request is
-// the disk's index, a length and an offset; the answer is one byte and, unless all is zero, a
-// digest for each block.
+// This file has the protocol by which two hosts compare their images by digests.
+
+// The primary's host asks the other host for the digests of one chunk after the other, with several
+// requests under way, so that both hosts read at the same time. The connection begins with a salt
+// for the key. A request is the disk's index, a length and an offset; the answer is one byte and,
+// unless all is zero, a digest for each block.
 const (
 	saltLen    = 16
 	requestLen = 16
-	ahead      = 64 // chunks: those without data cost no more than their way
+	ahead      = 64 // chunks under way; one without data costs only its round trip
 
-	markBlocks = 16 // are marked at a time: QEMU's main thread has other things to do, too
+	markBlocks = 16 // blocks that are marked at a time, because QEMU's main thread has other work too
 
-	allZero = 0 // answers
+	allZero = 0 // the first byte of an answer
 	digests = 1
 )
 
-// Where so much was compared and so much of it differs, comparing the rest costs more than it
-// saves.
+// If trialBlocks blocks with data were compared, and more than the share mostDiffer of them
+// differs, comparing the rest costs more than it saves.
 const (
 	trialBlocks = 4096
 	mostDiffer  = 0.75
 )
 
-// AnswerDigests tells the primary's node the digests of the images here, which QEMU exports on the
-// unix socket sock (see [Layout.Export]), until conn ends. secret is known to both nodes only.
-// Whoever ends it early closes conn.
+// AnswerDigests tells the primary's host the digests of the images here, which QEMU exports on the
+// unix socket sock (see [Layout.Export]), until conn ends. secret is known to both hosts only. To
+// end it early, close conn.
 func (l *Layout) AnswerDigests(ctx context.Context, conn io.ReadWriter, sock string, secret [sha256.Size]byte) error {
 	return answerDigests(conn, secret, func(i int) (*image, error) {
 		if i < 0 || i >= len(l.Disks) || l.Disks[i].Kind != Replicated {
@@ -66,14 +68,14 @@ func answerDigests(conn io.ReadWriter, secret [sha256.Size]byte, open func(disk 
 	return d.answer(conn, open)
 }
 
-// request is one of the primary's node; err ends them.
+// request is the primary's request for the digests of a chunk. A request with err set is the last.
 type request struct {
 	disk   int
 	n, off int64
 	err    error
 }
 
-// requests reads them until their end, or until quit is closed and conn ends.
+// requests reads requests from conn until a read fails, or until quit is closed and conn ends.
 func requests(conn io.Reader, quit <-chan struct{}) <-chan request {
 	c := make(chan request)
 	go func() {
@@ -94,7 +96,7 @@ func requests(conn io.Reader, quit <-chan struct{}) <-chan request {
 	return c
 }
 
-// answer answers requests in their order until their end.
+// answer answers requests in their order until conn ends.
 func (d *digester) answer(conn io.ReadWriter, open func(disk int) (*image, error)) (err error) {
 	quit := make(chan struct{})
 	defer close(quit)
@@ -123,7 +125,7 @@ func (d *digester) answer(conn io.ReadWriter, open func(disk int) (*image, error
 				return fmt.Errorf("compare disks: %w", r.err)
 			}
 			if r.disk != disk {
-				if len(jobs) > 0 { // the answers of the last disk are not waited for by who asks for the next one
+				if len(jobs) > 0 { // the primary asks for the next disk only when it has all answers for the last one
 					return fmt.Errorf("compare disk %d: disk %d was not finished", r.disk, disk)
 				}
 				if from != nil {
@@ -163,7 +165,7 @@ func appendAnswer(b []byte, all []digest) []byte {
 	return b
 }
 
-// comparison is the primary's side.
+// comparison is the primary's side of a comparison of images.
 type comparison struct {
 	conn io.ReadWriter
 	mine *digester
@@ -185,7 +187,7 @@ func (c *comparison) ask(disk int, off int64, n int) error {
 	return err
 }
 
-// hear returns the other node's digests of n bytes; nil if all are zero.
+// hear returns the other host's digests of n bytes; nil if all are zero.
 func (c *comparison) hear(n int) ([]digest, error) {
 	var kind [1]byte
 	if _, err := io.ReadFull(c.conn, kind[:]); err != nil {
@@ -211,13 +213,13 @@ func (c *comparison) hear(n int) ([]digest, error) {
 // walk says in which parts a disk is compared.
 type walk struct {
 	next  func() (part nbd.Range, ok bool) // each in whole blocks, at most chunkSize long
-	all   bool                             // to the end, however much differs
-	wait  func(n int) error                // before so much data is read; nil: no need to
-	admit func(underWay int) bool          // whether another part may be asked for beside so many with data; nil: always
-	lost  func(nbd.Range)                  // is told of what cannot be read here, which does not count then; nil: it differs
+	all   bool                             // compare to the end, however much differs
+	wait  func(n int) error                // called before n bytes of data are read; may be nil
+	admit func(underWay int) bool          // whether another part may be asked for while underWay parts with data are open; nil: always
+	lost  func(nbd.Range)                  // gets each block that this host cannot read, which is then not compared; nil: it differs
 }
 
-// everywhere has the parts of a disk come from all over it.
+// everywhere returns a walk that takes its parts from all over a disk.
 func everywhere(size int64) walk {
 	n := int((size + chunkSize - 1) / chunkSize)
 	nth, k := order(n), 0
@@ -231,10 +233,11 @@ func everywhere(size int64) walk {
 	}}
 }
 
-// disk compares one, and calls differ with all parts of a chunk that do, in whole blocks. most is
-// true if nearly all does: the rest was not compared then. progress is told how many bytes were.
+// disk compares one disk, and calls differ with all parts of a chunk that differ, in whole blocks.
+// most is true if nearly everything differs, and the rest was then not compared. progress gets the
+// number of bytes that were compared.
 func (c *comparison) disk(i int, mine *image, w walk, differ func([]nbd.Range) error, progress func(int64)) (most bool, err error) {
-	var jobs []*task // asked for here and there
+	var jobs []*task // the chunks that both hosts are working on
 	data, other, busy, ended := 0, 0, 0, false
 	var compared int64
 	for ; ; jobs = jobs[1:] {
@@ -272,7 +275,7 @@ func (c *comparison) disk(i int, mine *image, w walk, differ func([]nbd.Range) e
 		if j.data {
 			busy--
 		}
-		if most { // an answer under way
+		if most { // only drain the answers that were under way
 			continue
 		}
 		for k := 0; w.lost != nil && k < len(j.all); k++ {
@@ -302,8 +305,8 @@ func (c *comparison) disk(i int, mine *image, w walk, differ func([]nbd.Range) e
 	}
 }
 
-// apart calls differ for each row of blocks that differ, and counts them, and those that are not
-// zero on both sides.
+// apart calls differ for each run of blocks that differ. It returns how many blocks have data on
+// either host, and how many differ.
 func apart(here, there []digest, differ func(from, to int)) (data, other int) {
 	at := func(all []digest, i int) digest {
 		if all == nil {

@@ -199,7 +199,7 @@ func TestCompareGivesUp(t *testing.T) {
 	}
 }
 
-// TestAnswerDigestsRefuses: what a broken or foreign node may ask for is refused, not read.
+// TestAnswerDigestsRefuses: what a broken or foreign host may ask for is refused, not read.
 func TestAnswerDigestsRefuses(t *testing.T) {
 	for name, req := range map[string][]byte{
 		"no such disk":     {0, 0, 0, 9, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},

@@ -8,11 +8,14 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file checks, before a copy, that the VM's recorded writes explain each difference between
+// the two hosts' images. See [activitylog.Crosscheck].
+
 func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }
 
-// crosscheckDisk returns [ErrUnexplained] unless a record has each of the parts in which a disk
-// differs. It needs no trail: QEMU has bitmaps only since its last session, and the content shows
-// whether the other image is from then.
+// crosscheckDisk returns [ErrUnexplained] unless a bitmap or an activity log has each of the parts
+// in which a disk differs. It needs no trail: QEMU has bitmaps only since its last session, and the
+// content shows whether the other image is from then.
 func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range) error {
 	if len(differs) > 0 && s.Crosscheck.Terms[i] == activitylog.Nowhere {
 		return ErrUnexplained
@@ -40,7 +43,8 @@ func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, diff
 	return err
 }
 
-// findLogged returns the regions of a disk in that log which is of a session.
+// findLogged returns the regions of a disk from the activity log, among logs, that belongs to
+// session.
 func (l *Layout) findLogged(logs [][]byte, session string, i int) []nbd.Range {
 	for _, log := range logs {
 		if regions, err := activitylog.Parse(log, session, l.Sizes()); err == nil {

@@ -7,15 +7,15 @@ import (
 )
 
 // delta copies what was written since the images were equal, as it was when its backup job starts.
-// What the guest writes meanwhile waits until its old content was copied, and is then mirrored over
-// it. If that cannot be copied, the write fails, and QEMU stops the guest
-// (block/copy-before-write.c). It is to be continued when the job is gone.
+// What the VM writes meanwhile waits until its old content was copied, and is then mirrored over
+// it. If that cannot be copied, the write fails, and QEMU stops the VM (block/copy-before-write.c).
+// The VM must be resumed when the job is gone.
 //
 // No job may end while QEMU drains all disks, as it does in that stop, and when the job of the next
-// disk starts (bdrv_drain_all). In QEMU 7.2 the disk would stay drained, so that the guest's
-// requests hang for good, or the mirror's filter would stay and prevent each later copy. So the
-// jobs never end by themselves. They are ended when no write can fail any more: when all are
-// complete, or by [Layout.Leave].
+// disk starts (bdrv_drain_all). In QEMU 7.2 the disk would stay drained, so that the VM's requests
+// hang for good, or the mirror's filter would stay and prevent each later copy. So the jobs never
+// end by themselves. They are ended when no write can fail any more: when all are complete, or by
+// [Layout.Leave].
 type delta struct {
 	layout *Layout
 	q      QMP
@@ -24,16 +24,16 @@ type delta struct {
 func nodeSink(i int) string   { return fmt.Sprintf("colod-sink%d", i) }
 func nodeBehind(i int) string { return fmt.Sprintf("colod-behind%d", i) }
 
-// wrapDelta makes the job's target a quorum of one, so that divertJob can add to it. Its child is
-// deleted with it.
+// wrapDelta makes the job's target a quorum of one child, so that divertJob can add another. Its
+// child is deleted with it.
 func wrapDelta(i int, image obj) obj {
 	image["node-name"] = nodeBehind(i)
 	return obj{"driver": "quorum", "node-name": nodeDelta(i), "discard": "unmap", "vote-threshold": 1, "children": []obj{image}}
 }
 
-// copyChanges needs the mirrors of all disks. They are paused meanwhile: they still pass the
-// guest's writes on, and report an error afterwards. A mirror's own on-target-error=stop makes QEMU
-// 7.2 spin.
+// copyChanges needs the mirrors of all disks. They are paused meanwhile: they still pass the VM's
+// writes on, and report an error afterwards. A mirror's own on-target-error=stop makes QEMU 7.2
+// spin.
 func (d delta) copyChanges(ctx context.Context, s *Sync) error {
 	disks := slices.DeleteFunc(d.layout.replicated(), func(i int) bool { return s.since(i) == "" })
 	if len(disks) == 0 {
@@ -60,8 +60,8 @@ func (d delta) copyChanges(ctx context.Context, s *Sync) error {
 		if err := endJob(ctx, d.q, jobDelta(i), false); err != nil {
 			return err
 		}
-		// QEMU would flush the target in its main loop (bdrv_close), with all that the guest has
-		// written meanwhile. The mirror's end flushes that image anyway. A failure only costs time.
+		// QEMU would flush the target in its main loop (bdrv_close), with all that the VM has
+		// written meanwhile. The mirror's end flushes the target anyway. A failure only costs time.
 		_ = d.q.Run(ctx, "yank", obj{"instances": []obj{{"type": "block-node", "node-name": nodeBehind(i)}}}, nil)
 		if err := deleteNode(ctx, d.q, nodeDelta(i)); err != nil {
 			return err
@@ -110,8 +110,8 @@ func readPauseCause(ctx context.Context, q QMP, id string) (string, error) {
 }
 
 // divertJob gives an abandoned copy of changes a target that takes everything. If a step fails, the
-// job has to end all the same. It may be paused already, or gone. In an adopted QEMU, its target
-// may be no quorum.
+// job has to end anyway. The job may be paused already, or gone. In an adopted QEMU, its target may
+// be no quorum.
 func (d delta) divertJob(ctx context.Context, i int) {
 	_ = d.q.Run(ctx, "job-pause", obj{"id": jobDelta(i)}, nil)
 	_ = d.q.Run(ctx, "blockdev-add", obj{"driver": "null-co", "node-name": nodeSink(i), "size": d.layout.size(i)}, nil)

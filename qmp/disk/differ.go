@@ -11,26 +11,27 @@ import (
 	"colod/qmp/nbd"
 )
 
-// Compare says how to find out what the other node's images lack, where no bitmap here tells.
+// Compare says how to find out what the other host's images lack, where no bitmap on this host
+// records it.
 type Compare struct {
-	// Conn leads to [Layout.AnswerDigests] on the other node. Start closes it.
+	// Conn leads to [Layout.AnswerDigests] on the other host. Start closes it.
 	Conn io.ReadWriteCloser
-	// Secret is known to the two nodes only.
+	// Secret is known to the two hosts only.
 	Secret [sha256.Size]byte
 	// Server is the unix socket of QEMU's NBD server here: the one that [Layout.OfferSnapshot] is
 	// given.
 	Server string
 }
 
-// exportPrefix begins the names of what is exported for a comparison.
+// exportPrefix begins the names of the exports for a comparison.
 const exportPrefix = "colod-compared-"
 
-// compare makes bitmaps of a session of its own, which it returns, as if all that differs had been
-// written since. What the guest writes meanwhile is in them as well. Nothing is written to the
-// other node's images.
+// compare makes bitmaps of a session of its own, which it returns, and sets them as if all that
+// differs had been written since. What the VM writes meanwhile is in the bitmaps as well. Nothing
+// is written to the other host's images.
 //
-// A bitmap can only be set by writing. So there is a device without content for each disk: what
-// differs is written there.
+// A bitmap can only be set by writing. So there is a block node without content for each disk, and
+// what differs is written there.
 func (l *Layout) compare(ctx context.Context, q QMP, s *Sync) (since string, err error) {
 	session := s.Session + "-differs"
 	defer s.Compare.Conn.Close()
@@ -86,7 +87,7 @@ func (l *Layout) beginCompare(ctx context.Context, q QMP, i int, session string)
 	if err != nil {
 		return err
 	}
-	for _, b := range ns[nodeDisk(i)].Bitmaps { // of comparisons that came to nothing
+	for _, b := range ns[nodeDisk(i)].Bitmaps { // left by comparisons that did not lead to a copy
 		if was, _, ok := parseBitmap(b.Name); ok && strings.HasSuffix(was, "-differs") {
 			if err := removeBitmap(ctx, q, nodeDisk(i), b.Name); err != nil {
 				return err
@@ -158,7 +159,8 @@ func (l *Layout) compareDisk(ctx context.Context, q QMP, s *Sync, c *comparison,
 	}, nil)
 }
 
-// endCompare takes out what a comparison needed. Nothing there is no error.
+// endCompare removes the exports, block nodes and bitmaps of a comparison. It is no error if there
+// are none.
 func (l *Layout) endCompare(ctx context.Context, q QMP, ns map[string]blockNode) error {
 	if err := unlend(ctx, q, exportPrefix); err != nil {
 		return err

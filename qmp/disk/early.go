@@ -15,12 +15,12 @@ import (
 // docs/dev/disks.md says why that is safe. This file has the rules, and does no I/O.
 
 const (
-	// At most so many writes and bytes are confirmed and not yet answered by the other host. A
+	// At most this many writes and bytes are confirmed and not yet answered by the other host. A
 	// checkpoint waits for them. QEMU's NBD server works on 16 requests at a time.
 	mostEarlyWrites, mostEarlyBytes = 16, 2 << 20
 
 	// A flush waits for the early writes, and so do all requests behind it. That would slow synced
-	// writers down. So writes are early only after so many writes or bytes without a flush.
+	// writers down. So writes are early only after this many writes or bytes without a flush.
 	leastUnflushedWrites, leastUnflushedBytes = 32, 256 << 10
 
 	// An early write travels with this cookie plus its number, because QEMU uses its own cookie
@@ -38,7 +38,7 @@ type earlyWrites struct {
 	requests nbd.Follower
 	replies  replies
 
-	open     []earlyWrite // those that the other host has not answered, the oldest first
+	open     []earlyWrite // the early writes that the other host has not answered, the oldest first
 	numbered uint64       // the number of the newest early write
 
 	unflushedWrites, unflushedBytes int64 // since the last flush
@@ -47,7 +47,7 @@ type earlyWrites struct {
 	isGood bool   // that header completes a request without an error
 
 	toQEMU    []byte // replies that are ready to be delivered
-	confirmed uint64 // how many of them are early confirmations
+	confirmed uint64 // how many of these replies are early confirmations
 	// err says that an early write has failed. Nothing passes in either direction after that.
 	err error
 }

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// A disk is enlarged while the guest runs. QEMU resizes no image below a quorum, and takes no
-// quorum out that a device is on. So the guest is paused for a moment, and its device is moved: to
-// a placeholder, to the bare image, where QEMU enlarges it and notifies the guest, and by way of
-// the placeholder to a new quorum.
+// A disk is enlarged while the VM runs. QEMU resizes no image below a quorum, and removes no quorum
+// that a device is on. So the VM is paused for a moment, and its device is moved: to a placeholder,
+// to the bare image, where QEMU enlarges it and notifies the VM, and by way of the placeholder to a
+// new quorum.
 //
 // The placeholder is made before the pause and removed after it. It marks the pause as colod's, so
-// that [Layout.Settle] can end it if colod was killed. It fails every request: a guest that ran on
-// it would be stopped by QEMU at the first one, and lose nothing.
+// that [Layout.Settle] can end it if colod was killed. It fails every request: a VM that ran on it
+// would be stopped by QEMU at the first request, and lose nothing.
 
 // Grown is a disk that was enlarged.
 type Grown struct {
@@ -24,15 +24,15 @@ type Grown struct {
 	From, To int64 // bytes
 }
 
-// Limits of what is done while the guest is paused. Its end has one of its own, for it must not
-// fail because of the rest.
+// Time limits of the work while the VM is paused. The end of the pause has a limit of its own,
+// because it must not fail when the rest has used up its time.
 const (
 	growTimeout   = 5 * time.Second
 	settleTimeout = 10 * time.Second
 )
 
-// ErrPaused: the guest is paused because its disks could not be given back to it. [Layout.Settle]
-// is to be called until it does that.
+// ErrPaused: the VM is paused because its disks could not be given back to it. [Layout.Settle] must
+// be called until it succeeds.
 var ErrPaused = errors.New("the VM is paused in the middle of an enlargement of its disks")
 
 // Look reads how large the disks of the running VM are.
@@ -54,8 +54,8 @@ func (l *Layout) see(ns map[string]blockNode) {
 // Saw notes how large a disk of the running VM is, in bytes.
 func (l *Layout) Saw(disk int, size int64) { l.now[disk].Store(size) }
 
-// Sizes are those of the running VM's disks, in bytes. Of a shared disk it is the one that its
-// image has to have.
+// Sizes are the sizes of the running VM's disks, in bytes. For a shared disk it is the size that
+// its image has to have.
 func (l *Layout) Sizes() []int64 {
 	all := l.Configured()
 	for _, i := range l.replicated() {
@@ -73,10 +73,9 @@ func (l *Layout) Configured() []int64 {
 	return all
 }
 
-// Enlarge gives the replicated disks of a guest that runs alone other sizes, at most those of the
-// layout. Where a disk is too small, it takes the snapshot out that there may be, and calls pausing
-// right before it pauses the guest. A disk that cannot have its size is an error; the others are
-// enlarged.
+// Enlarge gives the replicated disks of an unprotected VM new sizes, at most those of the layout.
+// If a disk is too small, Enlarge removes a running snapshot, and calls pausing right before it
+// pauses the VM. A disk that cannot get its size is an error; the other disks are enlarged.
 func (l *Layout) Enlarge(ctx context.Context, q QMP, sizes []int64, pausing func()) ([]Grown, error) {
 	if err := l.Settle(ctx, q); err != nil {
 		return nil, err
@@ -138,7 +137,7 @@ func (l *Layout) mayGrow(g Grown) error {
 	return nil
 }
 
-// grow enlarges disks in one pause of the guest, and returns which.
+// grow enlarges disks in one pause of the VM, and returns those that it has enlarged.
 func (l *Layout) grow(ctx context.Context, q QMP, all []Grown, pausing func()) (done []Grown, err error) {
 	if err := l.AwaitCommit(ctx, q); err != nil {
 		return nil, err
@@ -185,7 +184,7 @@ func (l *Layout) grow(ctx context.Context, q QMP, all []Grown, pausing func()) (
 	return done, errors.Join(errs...)
 }
 
-// growOne leaves the guest's device on the bare image.
+// growOne leaves the VM's device on the bare image.
 func (l *Layout) growOne(ctx context.Context, q QMP, g Grown) error {
 	if err := l.bare(ctx, q, g.Disk); err != nil {
 		return err
@@ -196,12 +195,12 @@ func (l *Layout) growOne(ctx context.Context, q QMP, g Grown) error {
 	return q.Run(ctx, "block_resize", obj{"node-name": nodeBase(g.Disk), "size": g.To}, nil)
 }
 
-// bare puts the guest's device on the placeholder, and takes out what is above the image.
+// bare puts the VM's device on the placeholder, and removes the block nodes above the image.
 func (l *Layout) bare(ctx context.Context, q QMP, i int) error {
 	if err := setDrive(ctx, q, i, nodeHeld(i)); err != nil {
 		return err
 	}
-	for _, n := range []string{nodeDisk(i), nodeTop(i)} { // the second of a former secondary
+	for _, n := range []string{nodeDisk(i), nodeTop(i)} { // only a former secondary has the second
 		if err := deleteNode(ctx, q, n); err != nil {
 			return err
 		}
@@ -209,8 +208,8 @@ func (l *Layout) bare(ctx context.Context, q QMP, i int) error {
 	return nil
 }
 
-// Settle puts the guest back on its disks and lets it run, if an enlargement or [Layout.Recommit]
-// was interrupted. Whether the images have their new sizes makes no difference.
+// Settle puts the VM back on its disks and lets it run, if an enlargement or [Layout.Recommit] was
+// interrupted. Whether the images have their new sizes makes no difference.
 func (l *Layout) Settle(ctx context.Context, q QMP) error {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -265,7 +264,8 @@ func held(i int, size int64) obj {
 	}
 }
 
-// setDrive moves the guest's device to a node. QEMU dies if it is there already.
+// setDrive moves the VM's device to a block node. QEMU dies if the device is on that block node
+// already.
 func setDrive(ctx context.Context, q QMP, i int, node string) error {
 	var now string
 	if err := q.Run(ctx, "qom-get", obj{"path": devicePath(i), "property": "drive"}, &now); err != nil || now == node {

@@ -10,14 +10,14 @@ import (
 
 // Errors that a caller decides on.
 var (
-	// ErrUnfinished: the image here is an unfinished copy of the other node's.
+	// ErrUnfinished: the image here is an unfinished copy of the other host's.
 	ErrUnfinished = errors.New("unfinished copy")
-	// ErrStale: another node's guest has gone on without this image.
+	// ErrStale: another host's copy of the VM has continued without this image.
 	ErrStale = errors.New("older than another host's")
 	// ErrUncertain: whether the overlays or the images hold the newest state cannot be told.
 	ErrUncertain = errors.New("what they hold is not certain")
-	// ErrLedger: what this node knows of the worth of its images cannot be read. A full copy makes
-	// it new.
+	// ErrLedger: the ledger, which records the state of this host's images, cannot be read. A full
+	// copy writes it again.
 	ErrLedger = errors.New("ledger of disks is damaged")
 	// ErrImage: an image does not fit: absent, of another format or size, locked, no rights, no
 	// space.

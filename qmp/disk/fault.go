@@ -11,7 +11,7 @@ import (
 	"colod/qmp"
 )
 
-// Names of the events by which QEMU tells of disk errors (QEMU qapi/block-core.json).
+// Names of the events by which QEMU reports disk errors (QEMU qapi/block-core.json).
 const (
 	EventIOError   = "BLOCK_IO_ERROR"
 	EventQuorumBad = "QUORUM_REPORT_BAD"
@@ -24,9 +24,9 @@ type Where uint8
 // The legs.
 const (
 	_      Where = iota
-	Local        // the image on this node: the other node's is whole
-	Remote       // the other node's image, or the way to it: the one here is whole
-	Guest        // the error has reached the guest's device, and stopped the guest
+	Local        // this host's image; the other host's image is intact
+	Remote       // the other host's image, or the connection to it; this host's image is intact
+	Guest        // the error has reached the VM's device, and stopped the VM
 )
 
 func (w Where) String() string {
@@ -47,8 +47,8 @@ type Fault struct {
 	Disk  int    // index; -1 if it is not known
 	Write bool   // else read or flush
 	Text  string // QEMU's words, such as "No space left on device"
-	// Replica says that the other node's image failed as one of the two that every write goes to.
-	// QEMU tells of that up to a second late: it may be the end of an earlier replication.
+	// Replica says that the other host's image failed as one of the two that every write goes to.
+	// QEMU reports that up to a second late, so it may be the end of an earlier replication.
 	Replica bool
 	// At is when it happened, by QEMU's wall clock; zero if that is not known.
 	At time.Time
@@ -67,7 +67,7 @@ func (f Fault) String() string {
 	return fmt.Sprintf("%s: %s of %s failed: %s", name, op, f.Where, text)
 }
 
-// FaultOf reads an event of QEMU's; ok is false if it tells of no fault.
+// FaultOf reads an event of QEMU's; ok is false if it reports no fault.
 func FaultOf(e qmp.Event) (f Fault, ok bool) {
 	f.Disk, f.At = -1, e.Time
 	switch e.Name {
@@ -79,7 +79,7 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 			Action    string `json:"action"`
 			Reason    string `json:"reason"`
 		}
-		_ = json.Unmarshal(e.Data, &d) // what cannot be read stays unsaid
+		_ = json.Unmarshal(e.Data, &d) // fields that cannot be read stay empty
 		f.Where, f.Write, f.Text = Guest, d.Operation == "write", d.Reason
 		for _, top := range []string{"colod-disk", "colod-copied", "colod-front", "colod-bounce", "colod-zeros", "colod-gate"} {
 			f.Disk = max(f.Disk, index(d.Node, top))
@@ -97,11 +97,11 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 		case index(d.Node, "colod-replica") >= 0:
 			f.Where, f.Disk, f.Replica = Remote, index(d.Node, "colod-replica"), true
 		case index(d.Node, "colod-remote") >= 0, index(d.Node, "colod-veto") >= 0:
-			return f, false // they fail on purpose
+			return f, false // these block nodes fail on purpose
 		case index(d.Node, "colod-behind") >= 0:
 			return f, false // the copy's job reports it, and not a second late
 		case index(d.Node, "colod-saved") >= 0:
-			// What the write was to replace could not be copied there first.
+			// The data that the write replaces could not be copied to the other host first.
 			f.Where, f.Disk = Remote, index(d.Node, "colod-saved")
 		case index(d.Node, "colod-base") >= 0:
 			f.Where, f.Disk = Local, index(d.Node, "colod-base")
@@ -123,7 +123,7 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 	return f, false
 }
 
-// index returns the number behind prefix, -1 if name is not that.
+// index returns the number after prefix in name, or -1 if name has another form.
 func index(name, prefix string) int {
 	rest, ok := strings.CutPrefix(name, prefix)
 	if !ok {

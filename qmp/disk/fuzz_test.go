@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzSaved: whatever another node says of a snapshot, its images are among the snapshots.
+// FuzzSaved: whatever another host says of a snapshot, its images are among the snapshots.
 func FuzzSaved(f *testing.F) {
 	f.Add([]byte(`{"format":1,"id":"x1","name":"before","disks":[{"disk":0,"format":"qcow2","size":512},{"disk":1,"format":"raw"}]}`))
 	f.Add([]byte(`{"format":1,"id":"x1","name":"../../etc","disks":[{"disk":-1}]}`))

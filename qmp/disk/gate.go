@@ -9,22 +9,23 @@ import (
 	"colod/qmp/disk/diskflow"
 )
 
-// While both images take every write, the guest's writes pass these nodes on their way to the
+// While both images take every write, the VM's writes pass these block nodes on their way to the
 // quorum:
 //
 //	device -> bounce -> [zeros ->] gate -> [trap ->] [snapshot ->] quorum
 //
-// bounce copies the data out of the guest's memory. The quorum reads a write's buffer once for each
-// image, and a guest may change the buffer meanwhile, as Linux does with a page under write-out.
-// The only node of QEMU that makes such a copy is the filter of a write-blocking mirror
+// bounce copies the data out of the VM's memory. The quorum reads a write's buffer once for each
+// image, and a VM may change the buffer meanwhile, as Linux does with a page under write-out. The
+// only node of QEMU that makes such a copy is the filter of a write-blocking mirror
 // (bdrv_mirror_top_pwritev in block/mirror.c), so a mirror runs here whose target drops everything.
-// A write goes there after the images have it, so that is also where package diskflow holds
-// completions.
+// A write goes to that target after the images have it, so that is also where package diskflow
+// holds completions.
 //
-// Since QEMU 9.1 that filter forgets that zeros may become holes. Where holes are wanted, zeros
-// turns them into data, as in [Layout.offer], and the gate detects them again.
+// Since QEMU 9.1 that filter forgets that zeros may become holes. Where holes are wanted, the block
+// node zeros turns them into data, as in [Layout.offer], and the gate detects them again.
 //
-// gate is a raw node, because blockdev-reopen can replace what is below one. trap: see activity.go.
+// gate is a raw node, because blockdev-reopen can replace what is below a raw node. For the trap,
+// see activity.go.
 
 func nodeBounce(i int) string { return fmt.Sprintf("colod-bounce%d", i) }
 func nodeNull(i int) string   { return fmt.Sprintf("colod-null%d", i) } // the target of the bounce's mirror
@@ -33,7 +34,8 @@ func nodeGate(i int) string   { return fmt.Sprintf("colod-gate%d", i) }
 func nodeLog(i int) string    { return fmt.Sprintf("colod-log%d", i) } // the traps' target
 func jobBounce(i int) string  { return fmt.Sprintf("colod-bouncing%d", i) }
 
-// nodeOpener is where colod opens the trap that is in use for the regions in the log.
+// nodeOpener is the block node through which colod opens the present trap for the regions in the
+// log.
 func nodeOpener(i int) string { return fmt.Sprintf("colod-opener%d", i) }
 
 // nodeTraps are the names that the traps of a disk have in turn.
@@ -41,7 +43,7 @@ func nodeTraps(i int) [2]string {
 	return [2]string{fmt.Sprintf("colod-trap%d-a", i), fmt.Sprintf("colod-trap%d-b", i)}
 }
 
-// belowGate is the node that the guest's writes go to next.
+// belowGate is the block node that the VM's writes go to next.
 func belowGate(ns map[string]blockNode, i int) string {
 	if _, snapshot := ns[nodeFront(i)]; snapshot {
 		return nodeFront(i)
@@ -76,7 +78,7 @@ func (l *Layout) replaceMirror(ctx context.Context, q QMP, i int) error {
 	return l.addGate(ctx, q, i, belowGate(ns, i))
 }
 
-// addGate puts the bounce and the gate between the guest's device and the node that it is on.
+// addGate puts the bounce and the gate between the VM's device and the block node that it is on.
 func (l *Layout) addGate(ctx context.Context, q QMP, i int, below string) error {
 	top := nodeGate(i)
 	if err := diskflow.AddHold(ctx, q); err != nil {
@@ -102,7 +104,7 @@ func (l *Layout) addGate(ctx context.Context, q QMP, i int, below string) error 
 	}, nil)
 }
 
-// removeGate undoes addGate and takes the traps out. Nothing there is no error.
+// removeGate undoes addGate and removes the traps. It is no error if there are none.
 func (l *Layout) removeGate(ctx context.Context, q QMP, ns map[string]blockNode, i int) error {
 	if _, there := ns[nodeGate(i)]; there {
 		_ = diskflow.ReleaseCompletions(ctx, q) // the gate of an adopted QEMU may have no hold
@@ -130,7 +132,7 @@ func (l *Layout) removeGate(ctx context.Context, q QMP, ns map[string]blockNode,
 	return errors.Join(errs...)
 }
 
-// route sends the guest's writes to a node: through the gate if there is one, and through a new
+// route sends the VM's writes to a block node: through the gate if there is one, and through a new
 // trap if writes are logged. It returns when the writes that took the former way are complete.
 func (l *Layout) route(ctx context.Context, q QMP, i int, node string) error {
 	ns, err := nodes(ctx, q)
@@ -146,13 +148,14 @@ func (l *Layout) route(ctx context.Context, q QMP, i int, node string) error {
 	return l.replaceTrap(ctx, q, ns, i, node)
 }
 
-// replaceTrap puts a new trap between the gate and a node.
+// replaceTrap puts a new trap between the gate and a block node.
 func (l *Layout) replaceTrap(ctx context.Context, q QMP, ns map[string]blockNode, i int, node string) error {
 	if err := removeOpener(ctx, q, ns, i); err != nil {
 		return err
 	}
 	next, former := nodeTraps(i)[0], nodeTraps(i)[1]
-	// Both are there after an interrupted call. QEMU refuses to delete the one that is in use.
+	// Both traps are there after an interrupted call. QEMU refuses to delete the one that is in
+	// use.
 	if _, there := ns[next]; there && deleteNode(ctx, q, next) != nil {
 		next, former = former, next
 		if err := deleteNode(ctx, q, next); err != nil {
@@ -172,9 +175,9 @@ func (l *Layout) replaceTrap(ctx context.Context, q QMP, ns map[string]blockNode
 	return l.addOpener(ctx, q, i, next)
 }
 
-// hideHoles is a node that passes everything on, except the question where the holes are. A trap
-// asks it for each block that it reports, in QEMU's main loop. ZFS answers only after its next
-// commit.
+// hideHoles is a block node that passes everything on, except the question where the holes are. A
+// trap asks that question for each block that it reports, in QEMU's main loop. ZFS answers only
+// after its next commit.
 func hideHoles(node string) obj {
 	return obj{
 		"driver": "blkdebug", "image": node,
@@ -200,8 +203,8 @@ func (l *Layout) addOpener(ctx context.Context, q QMP, i int, trap string) error
 	return q.Run(ctx, "block-export-add", obj{"type": "nbd", "id": name + ".", "node-name": name, "name": name, "writable": true}, nil)
 }
 
-// removeOpener comes before each change of the trap: with an opener, it lets nobody else write
-// below it.
+// removeOpener comes before each change of the trap: with an opener, the trap lets nobody else
+// write below it.
 func removeOpener(ctx context.Context, q QMP, ns map[string]blockNode, i int) error {
 	if _, there := ns[nodeOpener(i)]; !there {
 		return nil

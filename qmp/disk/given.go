@@ -8,26 +8,26 @@ import (
 	"colod/qmp/nbd"
 )
 
-// When the guest moves to the other node as planned, it is paused while both images are equal. From
-// then on a bitmap there records what is written to the image. When the images are compared for the
-// way back, they may differ only in that. Anything else is damage: the image here is not
-// overwritten with it.
+// When the VM moves to the other host as planned, it is paused while both images are equal. From
+// then on a bitmap on that host records what is written to the image. When the images are compared
+// for the way back, they may differ only in those writes. Anything else is damage: the image here
+// is not overwritten with it.
 
 const givenSuffix = "-given"
 
-// Given notes that the guest, paused, was given to the other node of a session. The images here are
-// equal to that node's of this moment.
+// Given notes that the VM, paused, was given to the other host of a session. The images here are
+// equal to that host's images at this moment.
 func (l *Layout) Given(session string) error {
 	return l.update(true, func(g *Ledger) { g.Given = session })
 }
 
-// Taken begins to record what is written to the images here. The guest was given to this node by
-// that session.
+// Taken begins to record what is written to the images here. The VM was given to this host by that
+// session.
 func (l *Layout) Taken(ctx context.Context, q QMP, session string) error {
 	return l.Record(ctx, q, Trail{Session: session, Round: 1})
 }
 
-// DamageError says that the images of both nodes differ, and not by what the guest has written.
+// DamageError says that the images of both hosts differ, and not by what the VM has written.
 type DamageError struct{ Verified }
 
 func (e *DamageError) Error() string {
@@ -35,7 +35,7 @@ func (e *DamageError) Error() string {
 }
 
 // unexpected adds to found what differs although nobody has written it since the session gave the
-// guest to this node.
+// VM to this host.
 func (l *Layout) unexpected(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range, found *Verified) error {
 	ns, err := nodes(ctx, q)
 	if err != nil || s.Given == "" || len(differs) == 0 {
@@ -52,7 +52,7 @@ func (l *Layout) unexpected(ctx context.Context, q QMP, s *Sync, i int, differs 
 	return err
 }
 
-// forgetGiven removes the bitmaps of a move: the other node's images follow again.
+// forgetGiven removes the bitmaps of a move: the other host's images take every write again.
 func forgetGiven(ctx context.Context, q QMP, n blockNode) error {
 	for _, b := range n.Bitmaps {
 		if session, _, ok := parseBitmap(b.Name); ok && strings.HasSuffix(session, givenSuffix) {

@@ -9,24 +9,23 @@ import (
 	"colod/qmp"
 )
 
-// A copy and a comparison give way to the guest in two ways. They keep little under way, because a
-// request of the guest queues behind that. And while the guest waits for its disks, they rest half
-// of the time, so they still end in a bounded time.
+// A copy and a comparison give way to the VM in two ways. They keep few requests under way, because
+// a request of the VM queues behind them. And while the VM waits for its disks, they rest half of
+// the time, so they still end in a bounded time.
 const (
 	copyChunk    = 512 << 10 // bytes of one request of a copy of changes
 	copyUnderWay = 2 << 20   // bytes of a copy, for each disk: 17 ms at 1 Gbit/s
 
 	loadInterval = 100 * time.Millisecond
-	// waitShare is the part of its time that a guest may wait for its disks without counting as
-	// busy.
+	// waitShare is the part of its time that a VM may wait for its disks without counting as busy.
 	waitShare = 0.1
 )
 
-// guestLoad tells whether the guest is waiting for its disks.
+// guestLoad tells whether the VM is waiting for its disks.
 type guestLoad struct {
 	q      QMP
-	at     time.Time     // of the last look
-	waited time.Duration // by the guest's requests until then
+	at     time.Time     // when QEMU was last asked
+	waited time.Duration // how long the VM's requests had waited in all by then
 	busy   bool
 	asked  time.Time // when a comparison last asked for a chunk
 }
@@ -44,7 +43,7 @@ func (g *guestLoad) look(ctx context.Context) bool {
 			Flush time.Duration `json:"flush_total_time_ns"`
 		} `json:"stats"`
 	}
-	_ = g.q.Run(ctx, "query-blockstats", nil, &devices) // the next command that matters fails too
+	_ = g.q.Run(ctx, "query-blockstats", nil, &devices) // after an error, the next command that matters fails too
 	var waited time.Duration
 	for _, d := range devices {
 		waited += d.Stats.Read + d.Stats.Write + d.Stats.Flush
@@ -54,8 +53,8 @@ func (g *guestLoad) look(ctx context.Context) bool {
 	return true
 }
 
-// admit reports whether a comparison with so many chunks under way may ask for another one. Beside
-// a busy guest it reads one chunk at a time, and rests for as long as the last one took.
+// admit reports whether a comparison with underWay chunks under way may ask for another chunk.
+// While the VM is busy, it reads one chunk at a time, and rests for as long as the last chunk took.
 func (g *guestLoad) admit(ctx context.Context, underWay int) bool {
 	if g.look(ctx); g.busy && underWay > 0 {
 		return false
@@ -67,8 +66,8 @@ func (g *guestLoad) admit(ctx context.Context, underWay int) bool {
 	return true
 }
 
-// restCopies pauses the running copies for one interval if the guest was busy in the last one. A
-// paused mirror still passes the guest's writes on.
+// restCopies pauses the running copies for one interval if the VM was busy in the last interval. A
+// paused mirror still passes the VM's writes on.
 func (g *guestLoad) restCopies(ctx context.Context) error {
 	if !g.look(ctx) || !g.busy {
 		return nil
@@ -80,7 +79,7 @@ func (g *guestLoad) restCopies(ctx context.Context) error {
 	var paused []string
 	for _, j := range list {
 		copies := index(j.ID, "colod-copy") >= 0 || index(j.ID, "colod-changed") >= 0
-		if copies && j.Status == running && g.q.Run(ctx, "job-pause", obj{"id": j.ID}, nil) == nil { // or it has just ended
+		if copies && j.Status == running && g.q.Run(ctx, "job-pause", obj{"id": j.ID}, nil) == nil { // the pause fails if the job has just ended
 			paused = append(paused, j.ID)
 		}
 	}

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 )
 
-// obj is one JSON object of the block layer's.
+// obj is one JSON object for QEMU's block layer.
 type obj map[string]any
 
 // Args are QEMU's arguments for the disks: of the primary, or, with incoming, of a secondary, whose
-// overlays must be there (see [Layout.MakeOverlays]). What the guest sees is the same in both.
+// overlays must be there (see [Layout.MakeOverlays]). What the VM sees is the same in both.
 func (l *Layout) Args(incoming bool) []string {
 	if l.Empty() {
 		return nil
@@ -30,22 +30,22 @@ func (l *Layout) Args(incoming bool) []string {
 	return a
 }
 
-// scsiSlot is that of the disks' controller on the PCI bus, between those of package qmp for the
-// agent's port and for CDs.
+// scsiSlot is the slot of the disks' controller on the PCI bus, between the slots of package qmp
+// for the agent's port and for CDs.
 const scsiSlot = "0x1d"
 
-// maxIO is the most that the guest reads, writes or trims at once on a SCSI disk.
+// maxIO is the most that the VM reads, writes or trims at once on a SCSI disk.
 const maxIO = 2 << 20
 
-// device is what the guest sees of a disk.
+// device is what the VM sees of a disk.
 //
-// The guest stops at an error, and its request is made again when it is continued: an error is for
-// the operator to mend, never for the guest to see.
+// The VM stops at an error, and its request is made again when it is resumed: an error is for the
+// operator to repair, never for the VM to see.
 //
 // The quorum passes no discards on, but zeros that may become holes. So a SCSI disk takes no UNMAP
 // (max_unmap_size=0): Linux then trims with WRITE SAME, which is such a write of zeros. A block
-// device may have no other way than to write them out, which would take hours. So there the guest
-// is told that it cannot trim (discard_granularity=0).
+// device may have no other way than to write them out, which would take hours. So on a block device
+// the VM is told that it cannot trim (discard_granularity=0).
 //
 // Before a secondary takes a write, it copies what is overwritten, and it looks for zeros in it. A
 // checkpoint waits for that, so max_io_size bounds what Linux trims at once, which would be 2 GiB.
@@ -102,7 +102,7 @@ func (l *Layout) graph(i int, incoming bool) []obj {
 		hidden["backing"], active["backing"] = nodeBase(i), hidden
 		g = append(g, obj{"driver": "replication", "node-name": child, "mode": "secondary", "top-id": nodeDisk(i), "file": active})
 	}
-	// A quorum of one can be given a second child while the guest runs. Reads come from the first
+	// A quorum of one can be given a second child while the VM runs. Reads come from the first
 	// child.
 	top := obj{"driver": "quorum", "node-name": nodeDisk(i), "read-pattern": "fifo", "vote-threshold": 1, "children": []string{child}}
 	if l.holes(i) {
@@ -114,17 +114,17 @@ func (l *Layout) graph(i int, incoming bool) []obj {
 	return append(g, top)
 }
 
-// holes reports whether the image of a disk is to get holes while the guest runs.
+// holes reports whether the image of a disk is to get holes while the VM runs.
 func (l *Layout) holes(i int) bool {
 	return l.Bus == SCSI && !l.Disks[i].Device || l.Disks[i].FreeZeros
 }
 
-// overlay is one of a secondary's. QEMU empties it in each checkpoint, while the guest stands
-// still, so nothing in that may wait for the host's disk:
+// overlay returns the block node of a secondary's overlay. QEMU empties it in each checkpoint,
+// while the VM is paused, so nothing in that may wait for the host's disk:
 //
 //   - It is not flushed. What it holds counts only after a takeover.
 //   - Its tables are cleared by plain writes. File systems write a range out before they make it a
-//     hole, so the node between takes no zeros as such.
+//     hole, so the blkdebug node above the file turns zeros into data.
 func overlay(node, path string) obj {
 	plain := obj{"driver": "blkdebug", "image": overlayFile(node, path, false), "opt-write-zero": zerosAlign}
 	return obj{"driver": QCOW2, "node-name": node, "file": plain}
@@ -136,9 +136,9 @@ func overlayFile(node, path string, flush bool) obj {
 	return f
 }
 
-// file is the lowest node of an image. locking makes QEMU refuse an image that another process
-// writes, also where it cannot use locks of open file descriptions and would otherwise go on
-// without.
+// file is the lowest block node of an image. locking makes QEMU refuse an image that another
+// process writes, also where it cannot use locks of open file descriptions and would otherwise
+// continue without locks.
 func (d *Disk) file(readOnly bool) obj {
 	f := file(d.Path)
 	if d.Device {
@@ -155,7 +155,7 @@ func (d *Disk) file(readOnly bool) obj {
 
 func file(path string) obj { return obj{"driver": "file", "filename": path} }
 
-// remote is one of the other node's exports, through the stream's socket.
+// remote is one of the other host's exports, through the stream's socket.
 func remote(node, sock, export string) obj {
 	return obj{
 		"driver": "nbd", "node-name": node, "export": export, "discard": "unmap",
@@ -178,5 +178,5 @@ func (l *Layout) hidden(i int) string {
 	return filepath.Join(l.Dir, fmt.Sprintf("disk%d-hidden.qcow2", i))
 }
 
-// Name is the block node that the guest's disk i is on.
+// Name is the block node that the VM's disk i is on.
 func Name(i int) string { return nodeDisk(i) }

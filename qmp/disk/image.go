@@ -18,7 +18,7 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// info is the part of qemu-img's that counts.
+// info is the part of the output of qemu-img info that is used here.
 type info struct {
 	Virtual int64  `json:"virtual-size"`
 	Actual  int64  `json:"actual-size"`
@@ -27,11 +27,11 @@ type info struct {
 }
 
 // minOverlaySpace is what the file system of the overlays must have free: they hold what both
-// guests write between two checkpoints.
+// copies write between two checkpoints.
 const minOverlaySpace = 256 << 20
 
 // Check looks at every image as QEMU will use it, and finds out which are block devices. incoming
-// is the check of a secondary's node, whose replicated images are made if they are absent and
+// is the check of a secondary's host, whose replicated images are made if they are absent and
 // enlarged if they are too small. Every error wraps [ErrImage] and names the cure; all are returned
 // at once.
 func (l *Layout) Check(ctx context.Context, incoming bool) error {
@@ -86,7 +86,8 @@ func (l *Layout) check(ctx context.Context, d *Disk, target bool) error {
 	if _, err := l.allowedBacking(d); err != nil {
 		return err
 	}
-	// Read with its lock, as the lock of another process's is what the launch would fail at.
+	// qemu-img takes the image's lock here, because a lock of another process would make the launch
+	// fail.
 	out, err := l.img(ctx, []string{d.Path}, "info", "--output=json", "-f", d.Format, d.Path)
 	if err != nil {
 		return d.explain(err)
@@ -102,14 +103,14 @@ func (l *Layout) check(ctx context.Context, d *Disk, target bool) error {
 		case target:
 			return fmt.Errorf("enlarge %s to the size in the configuration: %w", d.Path, err)
 		default:
-			d.Size = in.Virtual // the VM starts all the same, and Enlarge reports why the disk does not grow
+			d.Size = in.Virtual // the VM starts anyway, and Enlarge reports why the disk does not grow
 		}
 	}
 	switch {
 	case in.Virtual != d.Size:
 		return d.otherSize(in.Virtual)
 	case in.Backing != "":
-		// The other node's image gets what both files hold.
+		// The other host's image gets what both files hold.
 		if err := unix.Access(in.Backing, unix.R_OK); err != nil && filepath.IsAbs(in.Backing) {
 			return fmt.Errorf("%s needs its backing file %s: %w: bring it back, or let colod and QEMU read it", d.Path, in.Backing, err)
 		}
@@ -120,7 +121,7 @@ func (l *Layout) check(ctx context.Context, d *Disk, target bool) error {
 	return nil
 }
 
-// resize enlarges the image of a disk that no VM has.
+// resize enlarges the image of a disk that no QEMU has open.
 func (l *Layout) resize(ctx context.Context, d *Disk) error {
 	if !d.Device {
 		if err := d.checkLength(); err != nil {
@@ -144,8 +145,8 @@ func (d *Disk) otherSize(has int64) error {
 	return fmt.Errorf("%s has %d bytes, the configuration says %d: %s", d.Path, has, d.Size, cure)
 }
 
-// checkLocks refuses an image that another QEMU has: reading a raw one, as qemu-img does, does not
-// meet its locks.
+// checkLocks refuses an image that another QEMU has open. Reading a raw image, as qemu-img does,
+// does not meet its locks.
 func (d *Disk) checkLocks() error {
 	locked, err := qemutool.IsLocked(d.Path)
 	if locked {
@@ -171,7 +172,8 @@ func (l *Layout) make(ctx context.Context, d *Disk) error {
 	if st, err := os.Stat(filepath.Dir(d.place())); err != nil || !st.IsDir() {
 		return fmt.Errorf("%s does not exist, nor does its directory: make the directory; colod makes the image", d.Path)
 	}
-	// Under another name first: half an image would be refused at each later start.
+	// The image gets another name first, because half an image would be refused at each later
+	// start.
 	path := d.place()
 	err := l.create(ctx, part(path), d.Size, "-f", d.Format)
 	if err == nil {
@@ -186,8 +188,8 @@ func (l *Layout) make(ctx context.Context, d *Disk) error {
 	return nil
 }
 
-// checkLength refuses a size that the image could never be filled to. qemu-img would give it to a
-// qcow2 image, for good.
+// checkLength refuses a size that the image could never be filled to. qemu-img would give that size
+// to a qcow2 image, for good.
 func (d *Disk) checkLength() error {
 	if !diskspace.AllowsLength(d.Path, d.Size) {
 		return fmt.Errorf("the file system of %s cannot hold a file of %d bytes: choose a smaller size", d.Path, d.Size)

@@ -12,16 +12,16 @@ import (
 	"colod/qmp"
 )
 
-// Kind says how a disk reaches the other node.
+// Kind says how a disk reaches the other host.
 type Kind string
 
 // The kinds of disks.
 const (
-	// Replicated: each node has an image of its own; the primary's writes go to both.
+	// Replicated: each host has an image of its own; the primary's writes go to both.
 	Replicated Kind = "replicated"
-	// Shared: both nodes see the same image, and the guest may only read it. A shared disk that the
-	// guest writes cannot be kept right: the secondary's guest writes too, ahead or behind, and
-	// what the primary wrote since the last checkpoint would have to be taken back at a takeover.
+	// Shared: both hosts see the same image, and the VM may only read it. A shared disk that the VM
+	// writes cannot be kept right: the secondary writes too, ahead or behind, and what the primary
+	// wrote since the last checkpoint would have to be taken back at a takeover.
 	Shared Kind = "shared"
 )
 
@@ -34,38 +34,38 @@ const (
 // MaxDisks bounds a layout: PCI slots of a pc machine, without those that it uses itself.
 const MaxDisks = 16
 
-// Disk is one disk of the guest on this node.
+// Disk is one disk of the VM on this host.
 type Disk struct {
 	Path   string // absolute path of an image file or of a block device
 	Format string // Raw or QCOW2
 	Size   int64  // virtual size in bytes, a multiple of 512; a running VM's disk may be smaller, see [Layout.Enlarge]
 	Kind   Kind
 	Device bool // Path is a block device; looked at again by [Layout.Check]
-	// FreeZeros makes holes in the images of both nodes where the guest writes zeros.
+	// FreeZeros makes holes in the images of both hosts where the VM writes zeros.
 	FreeZeros bool
-	// Serial and WWN are what the guest knows the disk by; "" for none. Neither has a comma.
+	// Serial and WWN are what the VM knows the disk by; "" for none. Neither has a comma.
 	Serial, WWN string
 }
 
-// Bus is what the guest's disks are connected to.
+// Bus is what the VM's disks are connected to.
 type Bus string
 
 const (
 	Virtio Bus = "virtio" // the default
-	SCSI   Bus = "scsi"   // trimmed blocks become holes in the images of both nodes, which those of Virtio do not
-	IDE    Bus = "ide"    // for guests without drivers of virtio; machine pc only
+	SCSI   Bus = "scsi"   // trimmed blocks become holes in the images of both hosts, unlike with Virtio
+	IDE    Bus = "ide"    // for VMs without virtio drivers; machine pc only
 )
 
-// MaxIDE is how many disks a guest may have with [IDE].
+// MaxIDE is how many disks a VM may have with [IDE].
 const MaxIDE = 4
 
-// Layout is all disks of a guest, in the order in which it sees them, with the place of this node's
+// Layout is all disks of a VM, in the order in which it sees them, with the place of this host's
 // overlays and of the ledger.
 type Layout struct {
 	Disks []Disk
-	Dir   string // directory that belongs to this pair alone; made if it is absent
+	Dir   string // directory that belongs to this VM alone; made if it is absent
 	Bus   Bus
-	// VariablesPath is the file of the guest's UEFI variables; "" if it has none.
+	// VariablesPath is the file of the VM's UEFI variables; "" if it has none.
 	VariablesPath string
 	// Private are files of others, which no image here may be based on.
 	Private []string
@@ -79,11 +79,11 @@ type Layout struct {
 
 	overlaid atomic.Uint32 // a bit for each disk whose overlays were in use at the last look
 
-	isRecommitSlow atomic.Bool // one has run out of time since the takeover
+	isRecommitSlow atomic.Bool // a recommit has run out of time since the takeover
 
-	server atomic.Pointer[string] // socket of the NBD server of a primary's QEMU, once FlushPrimary was told
+	server atomic.Pointer[string] // socket of the NBD server of a primary's QEMU; set by FlushPrimary
 
-	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: as above
+	now [MaxDisks]atomic.Int64 // sizes of the running VM's disks; 0: the size in Disks
 
 	interrupted string // what Ledger.Copying was before the last BeginCopy; under mu
 	// FollowsCD puts the disks into the boot order behind a CD. OVMF deletes the boot entries of
@@ -91,10 +91,10 @@ type Layout struct {
 	FollowsCD bool
 }
 
-// size is that of disk i in the running VM.
+// size is the size of disk i in the running VM.
 func (l *Layout) size(i int) int64 { return cmp.Or(l.now[i].Load(), l.Disks[i].Size) }
 
-// Empty reports whether the guest has no disks.
+// Empty reports whether the VM has no disks.
 func (l *Layout) Empty() bool { return l == nil || len(l.Disks) == 0 }
 
 // Replicates reports whether any disk is replicated.
@@ -147,7 +147,7 @@ func (l *Layout) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Fingerprint is what the two nodes must have alike, in one line.
+// Fingerprint is what the two hosts must have alike, in one line.
 func (l *Layout) Fingerprint() string {
 	var b strings.Builder
 	if l.Bus != Virtio && l.Bus != "" {
@@ -159,24 +159,25 @@ func (l *Layout) Fingerprint() string {
 	return b.String()
 }
 
-// Names of nodes, jobs and exports; i is the disk's index. QEMU allows 31 characters for a node.
-func nodeDisk(i int) string   { return fmt.Sprintf("colod-disk%d", i) }   // the quorum, what the guest's device is on
+// Names of block nodes, jobs and exports; i is the disk's index. QEMU allows 31 characters for a
+// block node.
+func nodeDisk(i int) string   { return fmt.Sprintf("colod-disk%d", i) }   // the quorum, what the VM's device is on
 func nodeBase(i int) string   { return fmt.Sprintf("colod-base%d", i) }   // the image
 func nodeTop(i int) string    { return fmt.Sprintf("colod-top%d", i) }    // the replication driver of a secondary
-func nodeActive(i int) string { return fmt.Sprintf("colod-active%d", i) } // overlay of the secondary's guest
+func nodeActive(i int) string { return fmt.Sprintf("colod-active%d", i) } // overlay of the secondary's own writes
 func nodeHidden(i int) string { return fmt.Sprintf("colod-hidden%d", i) } // overlay of what the primary overwrote
-func nodeOffer(i int) string  { return fmt.Sprintf("colod-offer%d", i) }  // above a secondary's image, for the other node's writes
+func nodeOffer(i int) string  { return fmt.Sprintf("colod-offer%d", i) }  // above a secondary's image, for the other host's writes
 func nodeRemote(i int) string { return fmt.Sprintf("colod-remote%d", i) } // the quorum's second child: see replica.go
-func nodeMirror(i int) string { return fmt.Sprintf("colod-mirror%d", i) } // the same as the copy's target
-func nodeDelta(i int) string  { return fmt.Sprintf("colod-delta%d", i) }  // the same as the target of what changed
+func nodeMirror(i int) string { return fmt.Sprintf("colod-mirror%d", i) } // the other host's image, as the copy's target
+func nodeDelta(i int) string  { return fmt.Sprintf("colod-delta%d", i) }  // the other host's image, as the target of a copy of changes
 func nodeMarks(i int) string  { return fmt.Sprintf("colod-marks%d", i) }  // of a comparison: what differs is written there
 func nodeCopied(i int) string { return fmt.Sprintf("colod-copied%d", i) } // filter of the copy, above the quorum
 func nodeSaved(i int) string  { return fmt.Sprintf("colod-saved%d", i) }  // filter of the copy of what changed, above the image
-func nodeHeld(i int) string   { return fmt.Sprintf("colod-held%d", i) }   // what the guest's device is on while its disk is enlarged
-func nodeFront(i int) string  { return fmt.Sprintf("colod-front%d", i) }  // of a snapshot: what the guest's device is on
+func nodeHeld(i int) string   { return fmt.Sprintf("colod-held%d", i) }   // what the VM's device is on while its disk is enlarged
+func nodeFront(i int) string  { return fmt.Sprintf("colod-front%d", i) }  // of a snapshot: what the VM's device is on
 func nodeFilter(i int) string { return fmt.Sprintf("colod-filter%d", i) } // below it: keeps what is overwritten
 func nodeKept(i int) string   { return fmt.Sprintf("colod-kept%d", i) }   // where that is kept
-func nodeThen(i int) string   { return fmt.Sprintf("colod-then%d", i) }   // the disk as it was
+func nodeThen(i int) string   { return fmt.Sprintf("colod-then%d", i) }   // the disk as it was at the snapshot
 func jobCopy(i int) string    { return fmt.Sprintf("colod-copy%d", i) }
 func jobDelta(i int) string   { return fmt.Sprintf("colod-changed%d", i) }
 func exportName(i int) string { return fmt.Sprintf("disk%d", i) }

@@ -7,10 +7,11 @@ import (
 	"slices"
 )
 
-// Leave takes everything of the other node's out of a primary's block graph: copies and comparisons
-// under way, the quorum's second child, the gate, the NBD nodes, and what it wrote to while this VM
-// was the secondary. The stream must have been cut before if the other node may be dead: a request
-// that hangs on it hangs the monitor too. Nothing to do is no error.
+// Leave removes everything that concerns the other host from a primary's block graph: copies and
+// comparisons under way, the quorum's second child, the gate, the NBD block nodes, and the block
+// nodes that the other host wrote to while this QEMU was the secondary. The stream must have been
+// cut before if the other host may be dead: a request that hangs on the stream hangs the monitor
+// too. Nothing to do is no error.
 func (l *Layout) Leave(ctx context.Context, q QMP) error {
 	if !l.Replicates() {
 		return nil

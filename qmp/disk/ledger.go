@@ -16,39 +16,39 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// Ledger is what this node knows of the worth of its images. It is one small file in the layout's
+// Ledger is what this host knows of the state of its images. It is one small file in the layout's
 // directory; where there is none the images are taken as they are.
 type Ledger struct {
 	Format int `json:"format"` // ledgerFormat
-	// Base is the last session in which these images were made equal to the speaker's and followed
-	// its writes; Boot is the host's boot in which that was: after another one, writes that were in
-	// memory only are missing.
+	// Base is the last session in which these images were made equal to the primary's and followed
+	// its writes; Boot is the host's boot in which that happened. After another boot, writes that
+	// were in memory only are missing.
 	Base string `json:"base_session,omitempty"`
 	Boot string `json:"base_boot,omitempty"`
-	// Given is the session that gave the guest to another node, whose images were equal to these
-	// then. Only that node's guest may have written them since.
+	// Given is the session that gave the VM to another host, whose images were equal to these then.
+	// Only that host's copy of the VM may have written them since.
 	Given string `json:"given_session,omitempty"`
 	// Copying names the session whose copy into these images has begun and not ended.
 	Copying string `json:"copying,omitempty"`
-	From    string `json:"from,omitempty"` // node whose disk is or was copied
-	// Aside: the images here are being renamed, or were, to be kept until a copy of another node's
-	// is whole. Until the copy begins, a disk's image is the former one if there is one, and else
-	// that at its path.
+	From    string `json:"from,omitempty"` // host whose disk is or was copied
+	// Aside: the images here are being renamed, or were, to be kept until a copy of another host's
+	// is complete. Until the copy begins, a disk's image is the former image if there is one, and
+	// else the file at its path.
 	Aside bool `json:"aside,omitempty"`
-	// Promoted: the guest has taken over here, and its overlays may hold what the images lack.
+	// Promoted: the VM has taken over here, and its overlays may hold what the images lack.
 	Promoted bool `json:"promoted,omitempty"`
 	// Synced: the overlays were on the disk before their commit began, and get a mark at its end.
 	Synced bool `json:"overlays_synced,omitempty"`
 	// Pending has a bit for each disk whose overlays are to be committed, whatever their marks say.
 	Pending uint32 `json:"pending_disks,omitempty"`
-	// Committing: the overlays of a dead VM are being written into the images.
+	// Committing: the overlays of a dead QEMU are being written into the images.
 	Committing bool `json:"committing,omitempty"`
-	// Behind names the node that runs the guest without these images.
+	// Behind names the host that runs the VM without these images.
 	Behind string `json:"behind,omitempty"`
-	// Chosen: an operator had the guest started from these images, although other nodes may have
-	// newer ones. Those are kept until they have been replaced by a whole copy.
+	// Chosen: an operator had the VM started from these images, although other hosts may have newer
+	// images. Those are kept until they have been replaced by a complete copy.
 	Chosen bool `json:"chosen,omitempty"`
-	// Unchecked: the guest was started from these images after a time in which anything may have
+	// Unchecked: the VM was started from these images after a time in which anything may have
 	// changed them.
 	Unchecked bool `json:"unchecked,omitempty"`
 }
@@ -70,7 +70,7 @@ func (l *Layout) Ledger() (Ledger, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return g, nil
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, unix.ELOOP): // that will not pass
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, unix.ELOOP): // retrying will not help
 		return g, fmt.Errorf("%w: %w", ErrLedger, err)
 	case err != nil:
 		return g, fmt.Errorf("read ledger of disks: %w", err)
@@ -111,8 +111,8 @@ func (l *Layout) write(g Ledger, sync bool) error {
 	return nil
 }
 
-// overwrite writes a file that exists in its place, which a full file system still allows for one
-// as small as the ledger. A shorter content is padded, so that a power cut cannot come between the
+// overwrite writes an existing file in place, which a full file system still allows for a file as
+// small as the ledger. A shorter content is padded, so that a power cut cannot come between the
 // write and a change of the length.
 func overwrite(path string, b []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -129,8 +129,8 @@ func overwrite(path string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// note is update for what has happened already: while it cannot be written, it counts as long as
-// this process runs.
+// note is update for what has happened already: if the ledger cannot be written, the change counts
+// as long as this process runs.
 func (l *Layout) note(sync bool, change func(*Ledger)) error { return l.change(sync, true, change) }
 
 // update changes the ledger before something is done. If it cannot be written, nothing has changed.
@@ -143,7 +143,7 @@ func (l *Layout) change(sync, happened bool, change func(*Ledger)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g, err := l.Ledger()
-	if err != nil && !errors.Is(err, ErrLedger) { // one that cannot be read is replaced
+	if err != nil && !errors.Is(err, ErrLedger) { // a ledger that cannot be read is replaced
 		return err
 	}
 	was := g
@@ -163,23 +163,23 @@ func (l *Layout) change(sync, happened bool, change func(*Ledger)) error {
 	return nil
 }
 
-// Offer is what a node tells the speaker of its images before they are copied.
+// Offer is what a host tells the primary of its images before they are copied.
 type Offer struct {
-	// Base is a session since which these images have only been written by the speaker; "" if there
+	// Base is a session since which these images have only been written by the primary; "" if there
 	// is none.
 	Base string `json:"base,omitempty"`
-	// Given is the session that gave the guest to the speaker, if these images have only been
-	// written by it since; "" if not.
+	// Given is the session that gave the VM to the primary, if these images have only been written
+	// by the primary since; "" if not.
 	Given string `json:"given,omitempty"`
 	// Digests names how the host compares its images with others. It is always [Digests].
 	Digests string `json:"digests,omitempty"`
 	// Saves says that the host keeps snapshots. It is always true.
 	Saves bool `json:"saves,omitempty"`
-	// Sizes are those of all disks in bytes; nil: as configured.
+	// Sizes are the sizes of all disks in bytes; nil: as configured.
 	Sizes []int64 `json:"sizes,omitempty"`
 }
 
-// Offer returns what the images here are worth as the target of a copy.
+// Offer returns the state of this host's images as the target of a copy.
 func (l *Layout) Offer() (Offer, error) {
 	o := Offer{Digests: Digests, Saves: true, Sizes: l.Sizes()}
 	g, err := l.Ledger()
@@ -209,7 +209,7 @@ func (l *Layout) Touched() error {
 	return l.note(true, func(g *Ledger) { g.Base, g.Given = "", "" })
 }
 
-// BeginCopy notes that the images here are about to be overwritten with another node's.
+// BeginCopy notes that the images here are about to be overwritten with another host's.
 func (l *Layout) BeginCopy(session, from string) error {
 	return l.update(true, func(g *Ledger) {
 		l.interrupted = g.Copying
@@ -219,7 +219,7 @@ func (l *Layout) BeginCopy(session, from string) error {
 }
 
 // Spared notes that the copy that has begun has ended before anything was written to the images
-// here. An earlier one that was interrupted stays unfinished.
+// here. An earlier copy that was interrupted stays unfinished.
 func (l *Layout) Spared(session string) error {
 	return l.update(true, func(g *Ledger) {
 		if g.Copying == session {
@@ -236,8 +236,8 @@ func (l *Layout) EndCopy(session string) error {
 	return l.DropFormer()
 }
 
-// Follow notes that the images here are equal to the speaker's and follow its writes. The note
-// lasts over a loss of power: from then on the guest may be started from them.
+// Follow notes that the images here are equal to the primary's and follow its writes. The note
+// survives a loss of power: from then on the VM may be started from them.
 func (l *Layout) Follow(session string) error {
 	boot, err := procstat.Boot()
 	if err != nil {
@@ -250,12 +250,12 @@ func (l *Layout) Follow(session string) error {
 	})
 }
 
-// Promoting notes that the guest takes over here, with overlays that may not be on the disk.
+// Promoting notes that the VM takes over here, with overlays that may not be on the disk.
 // [Layout.Promote] does better.
 func (l *Layout) Promoting() error { return l.notePromoted(false) }
 
 // Committed notes that what the overlays held is in the images, and removes them. Nothing is done
-// unless the guest has taken over here.
+// unless the VM has taken over here.
 func (l *Layout) Committed() error {
 	g, err := l.Ledger()
 	if err != nil || !g.Promoted {
@@ -267,31 +267,31 @@ func (l *Layout) Committed() error {
 	return l.RemoveOverlays()
 }
 
-// Doubtful reports whether the images of other nodes may be newer than those here, by an operator's
+// Doubtful reports whether the images of other hosts may be newer than those here, by an operator's
 // choice.
 func (l *Layout) Doubtful() bool {
 	g, err := l.Ledger()
 	return err == nil && g.Chosen
 }
 
-// Copied notes that another node has a whole copy.
+// Copied notes that another host has a complete copy.
 func (l *Layout) Copied() error {
 	return l.update(true, func(g *Ledger) { g.Chosen, g.Unchecked = false, false })
 }
 
-// LeftBehind notes that the guest goes on at another node without these images.
+// LeftBehind notes that the VM continues on another host without these images.
 func (l *Layout) LeftBehind(node string) error {
 	return l.note(true, func(g *Ledger) { g.Behind = node })
 }
 
-// Usable says why a guest must not be started from the images here, as far as the ledger knows:
+// Usable says why a VM must not be started from the images here, as far as the ledger knows:
 // [ErrUnfinished], [ErrStale], [ErrUncertain].
 func (l *Layout) Usable() error {
 	if !l.Replicates() {
 		return nil
 	}
 	if l.unsaved.Load() != nil {
-		_ = l.note(true, func(*Ledger) {}) // it may be possible by now
+		_ = l.note(true, func(*Ledger) {}) // the write may succeed by now
 	}
 	g, err := l.Ledger()
 	switch {
@@ -313,7 +313,7 @@ func (l *Layout) Usable() error {
 	return l.checkCertain(g)
 }
 
-// Recover makes the images here ready for a guest that starts anew from them, or says why they must
+// Recover makes the images here ready for a VM that starts again from them, or says why they must
 // not be used, as [Layout.Usable] does.
 func (l *Layout) Recover(ctx context.Context) (repaired bool, err error) {
 	if err := l.Usable(); err != nil || !l.Replicates() {

@@ -13,7 +13,7 @@ import (
 )
 
 // A primary's QEMU has one NBD server. A backup, a comparison and a verification share it: the
-// first of them has it started, and the last one stopped.
+// first of them starts the server, and the last one stops it.
 
 // export is an entry of query-block-exports.
 type export struct {
@@ -31,16 +31,16 @@ func listen(ctx context.Context, q QMP, sock string) error {
 	if err != nil || len(all) > 0 {
 		return err
 	}
-	if err := q.Run(ctx, "nbd-server-stop", nil, nil); err != nil && !absent(err) { // of somebody who came no further
+	if err := q.Run(ctx, "nbd-server-stop", nil, nil); err != nil && !absent(err) { // a server that an interrupted caller has left
 		return err
 	}
-	if err := os.Remove(sock); err != nil && !errors.Is(err, fs.ErrNotExist) { // QEMU leaves it
+	if err := os.Remove(sock); err != nil && !errors.Is(err, fs.ErrNotExist) { // QEMU leaves its socket behind
 		return err
 	}
 	return q.Run(ctx, "nbd-server-start", obj{"addr": obj{"type": "unix", "data": obj{"path": sock}}, "max-connections": 0}, nil)
 }
 
-// lend exports a node for a comparison, and returns the export's name.
+// lend exports a block node for a comparison, and returns the export's name.
 func lend(ctx context.Context, q QMP, node string, more obj) (name string, err error) {
 	name = exportPrefix + node
 	o := obj{"type": "nbd", "id": name, "node-name": node, "name": name}

@@ -21,7 +21,7 @@ func (l *Layout) MakeImage(ctx context.Context, i int) error {
 
 // DeleteImages deletes the replicated images with their snapshots and former images, and returns
 // what it has deleted. Block devices and the files of keep stay, also among the snapshots. It
-// deletes nothing while a QEMU has one of the images.
+// deletes nothing while a QEMU has one of the images open.
 func (l *Layout) DeleteImages(keep []string) (deleted []string, err error) {
 	kept := findKept(keep)
 	var paths []string

@@ -15,7 +15,7 @@ import (
 )
 
 // MakeOverlays makes the directory and the empty overlays of a new secondary, in place of older
-// ones.
+// overlays.
 func (l *Layout) MakeOverlays(ctx context.Context) error {
 	if !l.Replicates() {
 		return nil
@@ -30,9 +30,9 @@ func (l *Layout) MakeOverlays(ctx context.Context) error {
 			more []string
 		}{
 			{l.hidden(i), []string{"-u", "-b", d.Path, "-F", d.Format}},
-			// With subclusters, a small write of the guest does not copy the rest of its cluster.
-			// The header names no backing file: QEMU would refuse the hidden overlay's nodes beside
-			// that name.
+			// With subclusters, a small write of the VM does not copy the rest of its cluster. The
+			// header names no backing file: QEMU would refuse the hidden overlay's block nodes
+			// beside that name.
 			{l.active(i), []string{"-o", "extended_l2=on"}},
 		} {
 			if err := os.Remove(o.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -46,7 +46,7 @@ func (l *Layout) MakeOverlays(ctx context.Context) error {
 	return nil
 }
 
-// overlayOptions are those of qemu-img for an overlay.
+// overlayOptions are qemu-img's options for an overlay.
 //
 // With lazy reference counts QEMU marks an overlay as soon as it writes into it, and clears the
 // mark when it closes it. So a dead QEMU's overlay says whether it may hold anything.
@@ -66,17 +66,17 @@ func (l *Layout) MeasureOverlays() (bytes int64) {
 	return bytes
 }
 
-// Limits of a guest's writes, in requests per second.
+// Limits of a VM's writes, in requests per second.
 const (
-	heldLimit = 1 // QEMU has no lower one
+	heldLimit = 1 // QEMU has no lower limit
 	// openLimit ends a hold while the images are exported. noLimit would drain the disk, which is
 	// not safe beside NBD clients (docs/dev/disks.md).
 	openLimit = 1e9
 	noLimit   = 0
 )
 
-// HoldWrites lets a secondary's writes wait in its devices, or ends that. The guest keeps running,
-// and QEMU completes these writes when it stops the guest. [Layout.Promote] ends a hold for good.
+// HoldWrites lets a secondary's writes wait in its devices, or ends that. The VM keeps running, and
+// QEMU completes these writes when it stops the VM. [Layout.Promote] ends a hold for good.
 func (l *Layout) HoldWrites(ctx context.Context, q QMP, isHeld bool) error {
 	if isHeld {
 		return l.limitWrites(ctx, q, heldLimit)
@@ -98,7 +98,7 @@ func (l *Layout) EndHold(ctx context.Context, q QMP) error {
 	return l.limitWrites(ctx, q, openLimit)
 }
 
-// limitWrites goes on after a refusal, so that no other disk keeps its limit.
+// limitWrites continues after a refusal, so that no other disk keeps its limit.
 func (l *Layout) limitWrites(ctx context.Context, q QMP, perSecond int) (refusal error) {
 	for _, i := range l.replicated() {
 		id := devicePath(i)
@@ -115,7 +115,7 @@ func (l *Layout) limitWrites(ctx context.Context, q QMP, perSecond int) (refusal
 	return refusal
 }
 
-// RemoveOverlays deletes the overlays. None there is no error.
+// RemoveOverlays deletes the overlays. It is no error if there are none.
 func (l *Layout) RemoveOverlays() error {
 	var errs []error
 	for _, i := range l.replicated() {
@@ -128,9 +128,9 @@ func (l *Layout) RemoveOverlays() error {
 	return errors.Join(errs...)
 }
 
-// Uncommitted reports whether overlays of a dead VM hold anything that counts. Overlays whose marks
-// are clear do not: they are empty, or QEMU has committed and closed them, and the guest has gone
-// on in the image.
+// Uncommitted reports whether overlays of a dead QEMU hold anything that counts. Overlays whose
+// marks are clear do not: they are empty, or QEMU has committed and closed them, and the VM has
+// continued on the image.
 func (l *Layout) Uncommitted() (bool, error) {
 	any := false
 	for _, i := range l.replicated() {
@@ -152,7 +152,7 @@ func dirty(path string) (bool, error) {
 	return err == nil && h[79]&1 != 0, err
 }
 
-// create makes an image. qemu-img may make no files, but write into this one.
+// create makes an image. qemu-img may make no files, so create makes the file for it.
 func (l *Layout) create(ctx context.Context, path string, size int64, args ...string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -175,7 +175,7 @@ func (l *Layout) img(ctx context.Context, files []string, args ...string) ([]byt
 	var out, msg strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &msg
 	err = cmd.Run()
-	if err == nil && out.Len() == 0 && args[0] == "info" { // that of Proxmox VE ends with status 0 then
+	if err == nil && out.Len() == 0 && args[0] == "info" { // the qemu-img of Proxmox VE fails with status 0
 		err = errors.New("no answer")
 	}
 	if err != nil {

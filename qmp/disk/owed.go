@@ -15,19 +15,19 @@ type owed struct {
 	open     map[uint64]openRequest // by cookie
 	asks     nbd.Follower
 	answers  replies
-	answered uint64 // how many writes and flushes
+	answered uint64 // how many writes and flushes the server has answered
 
 	// isClean says that the server has confirmed a flush, and was asked nothing else since before
 	// it.
 	isClean    bool
-	flush      uint64 // the cookie of a flush that will make it so, if isFlushing
+	flush      uint64 // the cookie of a flush whose reply will set isClean, if isFlushing
 	isFlushing bool
 	hasFailed  bool // the server has refused a request
 }
 
 type openRequest struct {
 	nbd.Request
-	number uint64 // in the stream
+	number uint64 // the request's number in the stream
 }
 
 // longestWrite is the most that QEMU sends at once (NBD_MAX_BUFFER_SIZE). A copy zeroes far more

@@ -21,7 +21,7 @@ func testLayout() *Layout {
 	}}
 }
 
-// TestArgs: what the guest sees is the same on both sides, and every option is JSON that QEMU can
+// TestArgs: what the VM sees is the same on both sides, and every option is JSON that QEMU can
 // take.
 func TestArgs(t *testing.T) {
 	l := testLayout()
@@ -132,9 +132,8 @@ func TestBitmapNames(t *testing.T) {
 	}
 }
 
-// TestLedger: what each step in an image's life allows.
-// TestDamagedLedger: a ledger that a crash has left empty keeps no copy from being taken, and no
-// guest is started from images of unknown worth.
+// TestLedger: what each step in an image's life allows. TestDamagedLedger: a ledger that a crash
+// has left empty keeps no copy from being taken, and no VM is started from images of unknown worth.
 func TestDamagedLedger(t *testing.T) {
 	for _, text := range []string{"", "{\"format\": 1, \"base_se", "\x00\x00\x00", `{"format": 7}`} {
 		l := &Layout{Dir: t.TempDir(), Disks: []Disk{{Path: "/x.raw", Format: "raw", Size: 1 << 20, Kind: Replicated}}}

@@ -73,8 +73,7 @@ func findJob(ctx context.Context, q QMP, id string) (job, bool, error) {
 }
 
 // endJob cancels a job, if it is there, waits for its end and forgets it. With force it does not
-// try to bring its target up to date first. The error is the job's own too, unless it is that of
-// having been cancelled.
+// try to bring its target up to date first. Without force, it also returns the job's own error.
 func endJob(ctx context.Context, q QMP, id string, force bool) error {
 	asked := false
 	for {

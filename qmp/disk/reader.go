@@ -10,8 +10,8 @@ import (
 	"colod/qmp/nbd"
 )
 
-// maxBacklog bounds what one reader of a snapshot has asked for and not taken. qemu-img asks for 16
-// MiB at a time.
+// maxBacklog bounds the bytes that one reader of a snapshot has asked for and not taken. qemu-img
+// asks for 16 MiB at a time.
 const maxBacklog = 64 << 20
 
 // errBacklog ends a reader that asks for more than it takes.
@@ -21,12 +21,12 @@ var errBacklog = errors.New("the reader has asked for much and takes nothing")
 // until either closes or ctx ends. It owns client.
 //
 // What QEMU sends is taken at once, however slow the reader: while an answer is under way QEMU can
-// neither take a checkpoint nor let the guest go on alone.
+// neither take a checkpoint nor let the VM continue unprotected.
 func ServeSnapshot(ctx context.Context, client io.ReadWriteCloser, sock string) error {
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { client.Close() })()
 	server, err := nbd.ConnectFor(ctx, sock, client)
-	if errors.Is(err, io.EOF) { // an end is an end, also in the handshake
+	if errors.Is(err, io.EOF) { // a reader may also leave during the handshake
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("reach the snapshot: %w", err)
@@ -39,7 +39,7 @@ func ServeSnapshot(ctx context.Context, client io.ReadWriteCloser, sock string) 
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer end()
-		_, _ = io.Copy(server, client) // requests; an end is an end, whoever's
+		_, _ = io.Copy(server, client) // requests; either side may end the connection
 	})
 	wg.Go(func() {
 		defer end()
@@ -57,7 +57,7 @@ func ServeSnapshot(ctx context.Context, client io.ReadWriteCloser, sock string) 
 	return err
 }
 
-// backlog is what was read and not yet written.
+// backlog holds what was read from QEMU and not yet written to the reader.
 type backlog struct {
 	mu     sync.Mutex
 	more   *sync.Cond
@@ -66,7 +66,7 @@ type backlog struct {
 	closed bool
 }
 
-// readFrom takes what comes until the end, or until there is too much of it.
+// readFrom reads until r ends, or until the backlog exceeds maxBacklog.
 func (b *backlog) readFrom(r io.Reader) error {
 	buf := make([]byte, streamBuffer)
 	for {
@@ -113,7 +113,7 @@ func (b *backlog) writeTo(w io.Writer) error {
 	}
 }
 
-// close lets writeTo end; with drop also what it still has.
+// close lets writeTo end; with drop, it also discards what the backlog still has.
 func (b *backlog) close(drop bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,8 +30,8 @@ func (x *protection) flush() {
 	must.OK(x.t, x.p.layout.FlushImages(ctx, x.sock()))
 }
 
-// copyChanges copies to a node with that trail, and checks that the images are equal afterwards. It
-// ends both VMs.
+// copyChanges copies to a host with that trail, and checks that the images are equal afterwards. It
+// ends both QEMUs.
 func (x *protection) copyChanges(other Trail) Copied {
 	x.t.Helper()
 	ctx, q := testContext(x.t, 2*time.Minute), x.p.vm.Monitor()
@@ -53,7 +53,7 @@ func (x *protection) copyChanges(other Trail) Copied {
 	return done
 }
 
-// filledPair is a protected pair with 60 MiB of data on each disk.
+// filledPair is a protected VM with 60 MiB of data on each disk.
 func filledPair(t *testing.T, formats ...string) (a, b *host, x *protection) {
 	a, b = newHost(t, "a", formats...), newHost(t, "b", formats...)
 	a.makeImages()
@@ -75,8 +75,8 @@ func (h *host) overwrite(disk int, off int64, pattern byte, n int) {
 }
 
 // TestRealChangesAfterTakeover has each kind of difference: a write that only the lost primary's
-// image has, one that only the other image has, and the writes of the secondary's guest. None of
-// them is in a sampled block.
+// image has, one that only the other image has, and the writes of the secondary. None of them is in
+// a sampled block.
 func TestRealChangesAfterTakeover(t *testing.T) {
 	a, b, x := filledPair(t, QCOW2, Raw)
 	ctx := testContext(t, time.Minute)
@@ -123,7 +123,7 @@ func TestRealChangesAfterTakeover(t *testing.T) {
 	}
 }
 
-// TestRealChangesAfterBoot: the guest boots on the former primary, after both VMs were lost.
+// TestRealChangesAfterBoot: the VM boots on the former primary, after both QEMUs were lost.
 func TestRealChangesAfterBoot(t *testing.T) {
 	a, b, x := filledPair(t, Raw)
 	x.logActivity()

@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRealCompare: after a takeover only what differs goes to the returning node's images, whatever
-// was written there last, and what the guest writes meanwhile is right as well.
+// TestRealCompare: after a takeover only what differs goes to the returning host's images, whatever
+// was written there last, and what the VM writes meanwhile is right as well.
 func TestRealCompare(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()
@@ -21,8 +21,8 @@ func TestRealCompare(t *testing.T) {
 	a.write(1, 2, "8M", "40M")
 	x := protect(t, a, b)
 	x.checkpoint()
-	// What nobody knows of after the loss of a: its last writes, and what b's guest has made of
-	// them.
+	// What nobody knows of after the loss of a: its last writes, and what b's copy of the VM has
+	// made of them.
 	a.write(0, 3, "4M", "192k")
 	a.write(0, 3, "60M", "64k")
 	a.write(1, 3, "5M", "512")
@@ -36,7 +36,7 @@ func TestRealCompare(t *testing.T) {
 	}
 
 	x = prepare(t, b, a)
-	// The guest writes while the images are compared and copied, into what is equal and into what
+	// The VM writes while the images are compared and copied, into what is equal and into what
 	// differs.
 	begun, stop := make(chan struct{}), make(chan struct{})
 	written := make(chan int)

@@ -9,9 +9,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// BenchmarkRealWrite measures what the gate and the activity log add to a replicated write of a
-// guest, beside the time of the monitor's command that makes it. "new" writes go to a region that
-// is not in the log, "near" ones to another block of a region that is, and "again" ones to the same
+// BenchmarkRealWrite measures what the gate and the activity log add to a replicated write of a VM,
+// beside the time of the monitor's command that makes it. "new" writes go to a region that is not
+// in the log, "near" writes to another block of a region that is, and "again" writes to the same
 // block.
 func BenchmarkRealWrite(b *testing.B) {
 	for _, stack := range []string{"quorum", "bounce", "log"} {

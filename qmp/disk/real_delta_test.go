@@ -21,7 +21,7 @@ func (w watchedQMP) Run(ctx context.Context, command string, args, result any) e
 	return w.QMP.Run(ctx, command, args, result)
 }
 
-// TestRealLostInCopyOfChanges: no job ends while a write can fail and stop the guest. See delta.go.
+// TestRealLostInCopyOfChanges: no job ends while a write can fail and stop the VM. See delta.go.
 func TestRealLostInCopyOfChanges(t *testing.T) {
 	a, b := newHost(t, "a", Raw, QCOW2), newHost(t, "b", Raw, QCOW2)
 	a.makeImages()

@@ -23,7 +23,7 @@ func (h *host) resize(sizes ...int64) {
 	}
 }
 
-// enlarge returns the disks that were enlarged; the guest must run, on disks as those of every
+// enlarge returns the disks that were enlarged; the VM must run, on disks like those of every
 // primary.
 func (h *host) enlarge(want ...int) {
 	h.t.Helper()
@@ -41,7 +41,7 @@ func (h *host) enlarge(want ...int) {
 	h.ordinary()
 }
 
-// ordinary checks that the guest runs on disks like those of a primary that was just launched, with
+// ordinary checks that the VM runs on disks like those of a primary that was just launched, with
 // the sizes of the configuration.
 func (h *host) ordinary() {
 	h.t.Helper()
@@ -63,15 +63,15 @@ func (h *host) ordinary() {
 	}
 }
 
-// drive is the node that the guest's device is on.
+// drive is the block node that the VM's device is on.
 func (h *host) drive(i int) (node string) {
 	h.t.Helper()
 	must.OK(h.t, h.vm.Monitor().Run(testContext(h.t, 60*time.Second), "qom-get", obj{"path": devicePath(i), "property": "drive"}, &node))
 	return node
 }
 
-// TestRealEnlarge: disks grow while the guest runs, are protected with their new sizes, and grow
-// again where the guest has taken over.
+// TestRealEnlarge: disks grow while the VM runs, are protected with their new sizes, and grow again
+// where the VM has taken over.
 func TestRealEnlarge(t *testing.T) {
 	t.Run("virtio", func(t *testing.T) { enlarged(t, Virtio) })
 	t.Run("scsi", func(t *testing.T) { enlarged(t, SCSI) })
@@ -139,7 +139,7 @@ func enlarged(t *testing.T, bus Bus) {
 }
 
 // TestRealEnlargeInterrupted: wherever colod is killed while it enlarges disks, the next one finds
-// a guest that it can put back on them.
+// a VM that it can put back on them.
 func TestRealEnlargeInterrupted(t *testing.T) {
 	a := newHost(t, "a", QCOW2, Raw)
 	a.makeImages()
@@ -195,8 +195,8 @@ func (k *killed) Run(ctx context.Context, command string, args, result any) erro
 	return k.QMP.Run(ctx, command, args, result)
 }
 
-// TestRealEnlargeRefused: a disk that cannot grow is left as it is, with the reason, and the guest
-// is not paused.
+// TestRealEnlargeRefused: a disk that cannot grow is left as it is, with the reason, and the VM is
+// not paused.
 func TestRealEnlargeRefused(t *testing.T) {
 	a := newHost(t, "a")
 	a.makeImages()
@@ -231,7 +231,7 @@ func TestRealStartWithoutEnlargement(t *testing.T) {
 	}
 }
 
-// TestRealEnlargeStopped: the image of a guest that does not run grows at its start, also one with
+// TestRealEnlargeStopped: the image of a VM that does not run grows at its start, also one with
 // what a takeover left.
 func TestRealEnlargeStopped(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)

@@ -49,8 +49,8 @@ func awaitFault(t testing.TB, ev *qmp.Subscription, where Where) Fault {
 	}
 }
 
-// TestRealSecondaryFull: no room on the other node, for the copy, and for a write later. The guest
-// goes on, and every write that the other image lacks is told of.
+// TestRealSecondaryFull: no room on the other host, for the copy, and for a write later. The VM
+// keeps running, and every write that the other image lacks is reported.
 func TestRealSecondaryFull(t *testing.T) {
 	t.Run("copy", func(t *testing.T) {
 		a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)
@@ -121,7 +121,7 @@ func TestRealSecondaryFull(t *testing.T) {
 			a.write(0, 2, "0", "1M")
 			a.reads(0, 2, "0", "1M")
 			b.end()
-			// With room again the pair is protected again; what was written is known.
+			// With room again the VM is protected again; what was written is known.
 			must.OK(t, unix.Mount("colod-test", small, "tmpfs", unix.MS_REMOUNT, "size=200M"))
 			protect(t, a, b)
 			b.reads(0, 2, "0", "1M")
@@ -183,7 +183,7 @@ func TestRealPrimaryFull(t *testing.T) {
 	b.reads(0, 1, "0", "1M")
 }
 
-// TestRealLostConnection: the NBD connection breaks while both nodes are well.
+// TestRealLostConnection: the NBD connection breaks while both hosts are well.
 func TestRealLostConnection(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -221,7 +221,7 @@ func TestRealLostConnection(t *testing.T) {
 	}
 }
 
-// TestRealLostInCopy: the other node goes away while the disks are being copied.
+// TestRealLostInCopy: the other host goes away while the disks are being copied.
 func TestRealLostInCopy(t *testing.T) {
 	a, b := newHost(t, "a"), newHost(t, "b")
 	a.makeImages()
@@ -243,7 +243,7 @@ func TestRealLostInCopy(t *testing.T) {
 	x.cut()
 	must.OK(t, a.layout.Leave(testContext(t, 60*time.Second), a.vm.Monitor()))
 	a.write(0, 2, "0", "1M")
-	// The other node's image is neither the old nor the new one, and is not started from.
+	// The other host's image is neither the old nor the new one, and is not started from.
 	if err := b.tryLaunch(testContext(t, 60*time.Second), false); !errors.Is(err, ErrUnfinished) {
 		t.Fatalf("start from an unfinished copy: %v", err)
 	} else {
@@ -254,8 +254,8 @@ func TestRealLostInCopy(t *testing.T) {
 	b.reads(0, 1, "1M", "63M")
 }
 
-// TestRealDeadAfterTakeOver: the VM that took over ends too, before its overlays were committed, or
-// after; a new one started here has everything.
+// TestRealDeadAfterTakeOver: the QEMU that took over ends too, before its overlays were committed,
+// or after; a new QEMU started here has everything.
 func TestRealDeadAfterTakeOver(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		t.Run(map[bool]string{false: "uncommitted", true: "committed"}[committed], func(t *testing.T) {
@@ -332,7 +332,7 @@ func TestCheck(t *testing.T) {
 	}
 	d.Size *= 2
 	d.Kind = Shared
-	want(false, "has 67108864 bytes, the configuration says 134217728", "qemu-img resize") // other nodes have it, too
+	want(false, "has 67108864 bytes, the configuration says 134217728", "qemu-img resize") // other hosts have it, too
 	d.Kind = Replicated
 	for _, incoming := range []bool{true, false} { // one of its own grows
 		d.Size += testSize
@@ -394,9 +394,9 @@ func serveImage(t *testing.T, d *Disk) (pid int) {
 	}
 }
 
-// TestRealStalledDisk: a disk that neither answers nor fails, of either node, keeps the primary's
-// QEMU from answering when it stops the guest. The stream knows which of the two it is, and if it
-// is the other node's, its end sets the VM free.
+// TestRealStalledDisk: a disk that neither answers nor fails, of either host, keeps the primary's
+// QEMU from answering when it stops the VM. The stream knows which of the two it is, and if it is
+// the other host's, its end frees QEMU.
 func TestRealStalledDisk(t *testing.T) {
 	for _, here := range []bool{false, true} {
 		t.Run(map[bool]string{false: "of the other node", true: "of this node"}[here], func(t *testing.T) {
@@ -414,7 +414,7 @@ func TestRealStalledDisk(t *testing.T) {
 			x.copyDisks()
 			must.OK(t, procstat.Freeze(pid))
 			mend := func() { _ = unix.Kill(pid, unix.SIGCONT) }
-			defer mend() // a VM whose disk stands still does not end
+			defer mend() // a QEMU whose disk hangs does not end
 			line := `qemu-io -d /machine/peripheral/disk0/virtio-backend "aio_write -P 5 0 64k"`
 			must.OK(t, a.vm.Monitor().Run(testContext(t, 30*time.Second), "human-monitor-command", obj{"command-line": line}, nil))
 			if err := a.vm.Stop(testContext(t, 5*time.Second)); !errors.Is(err, qmp.ErrNoReply) {

@@ -11,7 +11,7 @@ import (
 	"colod/qmp/nbd"
 )
 
-// TestRealGiven: after a planned move only what the guest has written since goes back to the former
+// TestRealGiven: after a planned move only what the VM has written since goes back to the former
 // primary's images. Damage of the new primary's images is found, and not copied over the good ones.
 func TestRealGiven(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
@@ -20,7 +20,7 @@ func TestRealGiven(t *testing.T) {
 	a.write(0, 1, "0", "16M")
 	a.write(1, 2, "8M", "16M")
 	a.write(1, 32, "50M", "64k")
-	// give moves the guest while both of its copies write.
+	// give moves the VM while both of its copies write.
 	give := func(x *protection) {
 		t.Helper()
 		x.checkpoint()

@@ -10,8 +10,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// busyGuest is a monitor whose guest has waited for its disks all the time. It counts other
-// commands.
+// busyGuest is a monitor whose VM has waited for its disks all the time. It counts other commands.
 type busyGuest struct {
 	QMP
 	began time.Time
@@ -29,7 +28,7 @@ func (g *busyGuest) Run(ctx context.Context, command string, args, result any) e
 	return g.QMP.Run(ctx, command, args, result)
 }
 
-// TestRealCopyGivesWay: both kinds of copy rest beside a busy guest, and are still complete.
+// TestRealCopyGivesWay: both kinds of copy rest beside a busy VM, and are still complete.
 func TestRealCopyGivesWay(t *testing.T) {
 	for _, compares := range []bool{false, true} {
 		a, b := newHost(t, "a", Raw), newHost(t, "b", Raw)

@@ -12,9 +12,9 @@ import (
 	"colod/qmp"
 )
 
-// TestRealIDE: a guest without drivers of virtio goes on through takeovers in both directions. It
-// uses an IDE disk and an e1000e network card all the time, and each checkpoint comes in the middle
-// of that. See testdata/devices.s.
+// TestRealIDE: a VM without drivers of virtio keeps running through takeovers in both directions.
+// It uses an IDE disk and an e1000e network card all the time, and each checkpoint comes in the
+// middle of that. See testdata/devices.s.
 func TestRealIDE(t *testing.T) {
 	hosts := []*host{newHost(t, "a", Raw), newHost(t, "b", Raw)}
 	for _, h := range hosts {
@@ -56,7 +56,7 @@ func (h *host) boots(source string) {
 	}
 }
 
-// goesOn waits until the guest has said more, and checks all that it has said.
+// goesOn waits until the VM has printed more, and checks all that it has printed.
 func (h *host) goesOn() {
 	h.t.Helper()
 	said := func() []byte {

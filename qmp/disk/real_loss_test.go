@@ -25,7 +25,7 @@ func TestRealLossOfSecondary(t *testing.T) {
 				must.OK(t, a.layout.Renew(ctx, a.vm.Monitor(), x.session))
 			}
 		}
-		b.write(0, 99, "50M", "1M") // the secondary's guest may be ahead; it is dropped with it
+		b.write(0, 99, "50M", "1M") // the secondary may be ahead; its own writes are dropped with it
 		a.write(1, byte(20+gen), "33M", "64k")
 		b.end()
 		x.goOn()

@@ -10,7 +10,7 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// sizedPair is a protected pair with empty raw disks of these sizes.
+// sizedPair is a protected VM with empty raw disks of these sizes.
 func sizedPair(t testing.TB, sizes ...int64) (a, b *host, x *protection) {
 	formats := make([]string, len(sizes))
 	for i := range formats {
@@ -68,7 +68,7 @@ func TestRealEmptied(t *testing.T) {
 	}
 }
 
-// queueWrites has the guest's device write 16 MiB from an offset in MiB on, and returns by how many
+// queueWrites has the VM's device write 16 MiB from an offset in MiB on, and returns by how many
 // MiB the overlay grows in the time that those writes would need many times over.
 func (h *host) queueWrites(pattern byte, from int) (grown int64) {
 	h.t.Helper()
@@ -114,7 +114,7 @@ func TestRealHeldWrites(t *testing.T) {
 	}
 }
 
-// TestRealTakeoverHoldsWrites: the guest adds nothing to the overlays while they are synced, loses
+// TestRealTakeoverHoldsWrites: the VM adds nothing to the overlays while they are synced, loses
 // none of those writes, and has no limit afterwards.
 func TestRealTakeoverHoldsWrites(t *testing.T) {
 	a, b, x := sizedPair(t, testSize)

@@ -52,8 +52,8 @@ func (h *poweredHost) reboot() {
 	must.OK(h.t, h.layout.update(true, func(g *Ledger) { g.Boot = "an earlier boot" }))
 }
 
-// TestRealPowerCutInTakeOver cuts the survivor's power at each step of a takeover. Its next guest
-// has all that was flushed, and nothing of what only the lost primary wrote.
+// TestRealPowerCutInTakeOver cuts the survivor's power at each step of a takeover. The VM that
+// starts there next has all that was flushed, and nothing of what only the lost primary wrote.
 func TestRealPowerCutInTakeOver(t *testing.T) {
 	for step, kinds := range map[string][]string{"before": {"xfs"}, "promoted": volume.Kinds, "half committed": {"ext4"}, "committed": volume.Kinds} {
 		for _, kind := range kinds {
@@ -89,7 +89,7 @@ func TestRealPowerCutInTakeOver(t *testing.T) {
 				}
 				must.OK(t, b.volume.Cut())
 				b.reboot()
-				if step == "half committed" { // disk 0 is ahead, and the guest has gone on there
+				if step == "half committed" { // disk 0 is ahead, and the VM has continued there
 					must.OK(t, b.layout.commitOverlays(ctx, 0))
 					_, err := b.layout.img(ctx, []string{b.layout.active(0), b.layout.hidden(0), b.layout.Disks[0].Path}, "bitmap", "--add", b.layout.active(0), closeMark)
 					must.OK(t, err)
@@ -162,7 +162,7 @@ func TestRealEndDuringCommit(t *testing.T) {
 }
 
 // TestUncertainOverlays: after a takeover that could not sync its overlays, and a power cut, only
-// an operator starts the guest. The overlays are kept, and not committed.
+// an operator starts the VM. The overlays are kept, and not committed.
 func TestUncertainOverlays(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	l, d := imageLayout(t, Raw)
@@ -201,7 +201,7 @@ func TestStoredFilesSurviveCut(t *testing.T) {
 			step(h.layout.BeginCopy("s", "b"))
 			step(h.layout.EndCopy("s"))
 
-			runQEMUIO(t, &d, "write -P 1 0 64k") // never flushed, as by a VM that was killed
+			runQEMUIO(t, &d, "write -P 1 0 64k") // never flushed, as by a QEMU that was killed
 			step(h.layout.SetAside([]bool{false}, true))
 			has(d.aside(), 1)
 			step(errors.Join(h.layout.Check(ctx, true), h.layout.BeginCopy("t", "b")))
@@ -228,7 +228,7 @@ func TestStoredFilesSurviveCut(t *testing.T) {
 	}
 }
 
-// runQEMUIO has qemu-io do something to an image that no VM has, without a flush.
+// runQEMUIO has qemu-io do something to an image that no QEMU has open, without a flush.
 func runQEMUIO(t *testing.T, d *Disk, command string) {
 	t.Helper()
 	out, err := exec.Command("qemu-io", "-t", "unsafe", "-f", d.Format, "-c", command, d.Path).CombinedOutput()

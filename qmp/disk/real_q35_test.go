@@ -9,7 +9,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestRealQ35: a guest with machine q35 uses its disk through the BIOS all the time, and goes on
+// TestRealQ35: a VM with machine q35 uses its disk through the BIOS all the time, and keeps running
 // through checkpoints, a takeover and a reset.
 func TestRealQ35(t *testing.T) {
 	hosts := []*host{newHost(t, "a", Raw), newHost(t, "b", Raw)}
@@ -42,9 +42,9 @@ func TestRealQ35(t *testing.T) {
 	}
 }
 
-// TestRealQ35Reboot: the pair lives through reboots of both guests, with checkpoints at all stages
-// of the firmware. Then the primary is lost during a reset that races with a checkpoint, and the
-// secondary goes on, from before the reset or from after it.
+// TestRealQ35Reboot: the VM stays protected through reboots of both copies, with checkpoints at all
+// stages of the firmware. Then the primary is lost during a reset that races with a checkpoint, and
+// the secondary continues, from before the reset or from after it.
 func TestRealQ35Reboot(t *testing.T) {
 	p, s := newHost(t, "a", Raw), newHost(t, "b", Raw)
 	p.machine, s.machine = "q35", "q35"
@@ -57,7 +57,7 @@ func TestRealQ35Reboot(t *testing.T) {
 		must.OK(t, p.vm.MakeCopyable(ctx, func() {}))
 		x := protect(t, p, s)
 		must.OK(t, p.vm.SystemReset(ctx))
-		must.OK(t, s.vm.SystemReset(ctx)) // as when the guest reboots itself, in lockstep
+		must.OK(t, s.vm.SystemReset(ctx)) // as when the VM reboots itself, in lockstep
 		for range 10 {
 			x.checkpoint()
 			time.Sleep(20 * time.Millisecond)

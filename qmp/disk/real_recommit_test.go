@@ -34,8 +34,8 @@ func removeMark(t *testing.T, overlay string) {
 	must.OK(t, errors.Join(err, f.Close()))
 }
 
-// TestRealCommitWithoutRoom: the guest keeps its data throughout, and is protected again when there
-// is room.
+// TestRealCommitWithoutRoom: the VM keeps its data throughout, and is protected again when there is
+// room.
 func TestRealCommitWithoutRoom(t *testing.T) {
 	for _, format := range []string{Raw, QCOW2} {
 		t.Run(format, func(t *testing.T) {

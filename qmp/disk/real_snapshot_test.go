@@ -16,8 +16,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// snapshot takes one of a running VM, and returns where readers find it. limit, if it is not 0, is
-// that of what is kept for a disk.
+// snapshot takes a snapshot of a running VM, and returns where readers find it. limit, if it is not
+// 0, limits what is kept for a disk.
 func (h *host) snapshot(limit int64) (sock string, disks []SnapshotDisk) {
 	h.t.Helper()
 	ctx, q := testContext(h.t, 60*time.Second), h.vm.Monitor()
@@ -57,7 +57,7 @@ func (h *host) snapshot(limit int64) (sock string, disks []SnapshotDisk) {
 	return sock, disks
 }
 
-// snapshotPaused takes one together with the guest's memory.
+// snapshotPaused takes a snapshot together with the VM's memory.
 func (h *host) snapshotPaused(sock string) {
 	h.t.Helper()
 	ctx := testContext(h.t, 60*time.Second)
@@ -75,7 +75,7 @@ func (h *host) dropSnapshot() {
 	}
 }
 
-// graph is the names of the VM's block nodes, without those that QEMU has named.
+// graph is the names of QEMU's block nodes, without those that QEMU has named.
 func (h *host) graph() []string {
 	h.t.Helper()
 	ns, err := nodes(testContext(h.t, 30*time.Second), h.vm.Monitor())
@@ -99,7 +99,7 @@ func holds(t *testing.T, source string, pattern, at, length string) {
 	}
 }
 
-// TestRealSnapshot: a snapshot of several disks keeps what they held, while the guest writes and is
+// TestRealSnapshot: a snapshot of several disks keeps what they held, while the VM writes and is
 // protected, through the loss and the return of the secondary; and nothing of it stays.
 func TestRealSnapshot(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
@@ -125,7 +125,7 @@ func TestRealSnapshot(t *testing.T) {
 	a.write(1, 4, "5M", "64k")
 	old()
 	x.checkpoint()
-	b.reads(0, 3, "512k", "2M") // what the guest writes goes to the other node as ever
+	b.reads(0, 3, "512k", "2M") // what the VM writes goes to the other host as ever
 	a.write(0, 5, "0", "64k")
 	old()
 
@@ -168,7 +168,7 @@ func TestRealSnapshot(t *testing.T) {
 	b.dropSnapshot()
 	b.reads(0, 9, "0", "64k")
 
-	// Its disks go with its memory, and are copied to the other node as ever.
+	// Its disks go with its memory, and are copied to the other host as ever.
 	sock = filepath.Join(b.vm.RunDir(), "snapshot") // which all share
 	b.snapshotPaused(sock)
 	b.write(0, 10, "0", "64k")
@@ -183,8 +183,8 @@ func TestRealSnapshot(t *testing.T) {
 	b.dropSnapshot()
 }
 
-// TestRealSnapshotFull: where there is no more room for what the guest overwrites the snapshot
-// ends, and the guest does not notice.
+// TestRealSnapshotFull: where there is no more room for what the VM overwrites the snapshot ends,
+// and the VM does not notice.
 func TestRealSnapshotFull(t *testing.T) {
 	a := newHost(t, "a")
 	a.makeImages()

@@ -29,8 +29,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// The tests named TestReal use the installed QEMU. Their guest is the firmware, which finds nothing
-// to boot; what a guest would write is written by QEMU's own tester (qemu-io) through the guest's
+// The tests named TestReal use the installed QEMU. Their VM runs only the firmware, which finds
+// nothing to boot; what a VM would write is written by QEMU's own tester (qemu-io) through the VM's
 // device.
 
 func TestMain(m *testing.M) {
@@ -75,7 +75,7 @@ func testContext(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// host is one node: a directory, its images, a VM or none.
+// host is one host of a test: a directory, its images, and a QEMU or none.
 type host struct {
 	t      testing.TB
 	name   string
@@ -84,7 +84,7 @@ type host struct {
 	vm     *qmp.VM
 
 	unchecked bool // launch without the check
-	confined  bool // QEMU is in a cell, as colod starts it
+	confined  bool // QEMU is in a sandbox, as colod starts it
 	devices   []string
 	machine   string
 }
@@ -166,13 +166,13 @@ func (h *host) kill(vm *qmp.VM) {
 	vm.Close()
 }
 
-// end kills the host's VM.
+// end kills the host's QEMU.
 func (h *host) end() {
 	h.kill(h.vm)
 	h.vm = nil
 }
 
-// io lets QEMU's tester do something through the guest's device, and returns what it said.
+// io lets QEMU's tester do something through the VM's device, and returns what it said.
 func (h *host) io(disk int, command string) string {
 	h.t.Helper()
 	log := filepath.Join(h.vm.RunDir(), qmp.FileLog)
@@ -204,7 +204,7 @@ func (h *host) reads(disk int, pattern byte, at, length string) {
 	}
 }
 
-// digest is that of the content of a disk whose VM has ended.
+// digest is the digest of the content of a disk whose QEMU has ended.
 func (h *host) digest(disk int) string {
 	h.t.Helper()
 	d := h.layout.Disks[disk]
@@ -226,10 +226,10 @@ type protection struct {
 	session          string
 	rp, rs           *relay.Relay
 	streamP, streamS *Stream
-	refused          chan error   // what the secondary's node saw of refusals
+	refused          chan error   // what the secondary's host saw of refusals
 	flushes          atomic.Int64 // requests of the primary to write the other images out to the disk
 	wire             sync.RWMutex // see stopWire
-	given            bool         // the primary has given the guest away, paused
+	given            bool         // the primary has given the VM away, paused
 }
 
 var sessions int
@@ -267,7 +267,7 @@ func prepare(t testing.TB, p, s *host) *protection {
 	return x
 }
 
-// flushCounter is a connection to the other node's images.
+// flushCounter is a connection to the other host's images.
 type flushCounter struct {
 	net.Conn
 	asks nbd.Follower
@@ -288,7 +288,7 @@ func (x *protection) compare() *Compare {
 	ctx := testContext(x.t, 120*time.Second)
 	a, b := conntest.Loopback(x.t)
 	secret := [sha256.Size]byte{7}
-	done, layout, sock := make(chan struct{}), x.s.layout, filepath.Join(x.s.vm.RunDir(), "nbd-"+x.session) // the VM may end meanwhile
+	done, layout, sock := make(chan struct{}), x.s.layout, filepath.Join(x.s.vm.RunDir(), "nbd-"+x.session) // QEMU may end meanwhile
 	go func() {
 		defer close(done)
 		defer b.Close()
@@ -364,7 +364,7 @@ func (x *protection) copyGuest() {
 	must.OK(t, x.s.layout.EndCopy(x.session))
 }
 
-// unflushed are the nodes that QEMU never writes out to the disk.
+// unflushed are the block nodes that QEMU never writes out to the disk.
 func (h *host) unflushed() (names []string) {
 	h.t.Helper()
 	var nodes []struct {
@@ -460,18 +460,18 @@ func TestRealTakeOver(t *testing.T) {
 	a.write(0, 1, "0", "1M")
 	a.write(1, 2, "5M", "1M")
 	x := protect(t, a, b)
-	// Before a checkpoint each guest sees its own writes.
+	// Before a checkpoint each copy sees its own writes.
 	a.write(0, 3, "2M", "64k")
 	a.write(1, 2, "5M", "64k")
 	b.reads(0, 0, "2M", "64k")
 	b.reads(0, 1, "0", "1M")
-	// Both nodes may lose their power behind it.
+	// Both hosts may lose their power after the checkpoint.
 	before := x.flushes.Load()
 	x.checkpoint()
 	if n := x.flushes.Load() - before; n < 2 {
 		t.Errorf("a checkpoint has %d of the other node's 2 images written out to the disk", n)
 	}
-	// The same when the guest wants it.
+	// The same holds when the VM asks for a flush.
 	a.write(0, 3, "2M", "64k")
 	before = x.flushes.Load()
 	a.io(0, "flush")

@@ -28,7 +28,7 @@ func (x *protection) verify() Verify {
 	}
 }
 
-// damage changes one byte of what a guest has written with a pattern, behind QEMU's back.
+// damage changes one byte of what a VM has written with a pattern, behind QEMU's back.
 func (h *host) damage(disk int, pattern byte) {
 	h.t.Helper()
 	path := h.layout.Disks[disk].Path
@@ -47,8 +47,8 @@ func (h *host) damage(disk int, pattern byte) {
 }
 
 // TestRealVerify: of two images that take every write, a verification finds what somebody has
-// changed in one of them, and nothing else, however much the guest writes meanwhile. A backup goes
-// on beside it.
+// changed in one of them, and nothing else, however much the VM writes meanwhile. A backup goes on
+// beside it.
 func TestRealVerify(t *testing.T) {
 	a, b := newHost(t, "a", QCOW2, Raw), newHost(t, "b", QCOW2, Raw)
 	a.makeImages()

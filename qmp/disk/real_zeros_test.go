@@ -19,7 +19,7 @@ func (h *host) used(disk int) int64 {
 	return s.Sys().(*syscall.Stat_t).Blocks / 2048
 }
 
-// TestRealZeros: what the guest fills with zeros takes no space on both nodes, and the rest of the
+// TestRealZeros: what the VM fills with zeros takes no space on both hosts, and the rest of the
 // disk stays as it is, also with the roles changed by a takeover. The same is true of what it trims
 // on SCSI disks, for which Linux has a command that QEMU takes as such a write.
 func TestRealZeros(t *testing.T) {
@@ -67,7 +67,7 @@ func TestRealZeros(t *testing.T) {
 }
 
 // zeros writes to 32 MiB of the disks, and then zeros over half of that and where nothing was
-// written, as much at once as a guest does.
+// written, as much at once as a VM does.
 func (x *protection) zeros(command string, pattern byte) {
 	x.t.Helper()
 	for i := range x.p.layout.Disks {
@@ -93,7 +93,7 @@ func (x *protection) zeros(command string, pattern byte) {
 	}
 }
 
-// TestRealZerosOneNode: a node that does not free zeros offers its images in one way only.
+// TestRealZerosOneNode: a host that does not free zeros offers its images in one way only.
 func TestRealZerosOneNode(t *testing.T) {
 	a, b := newHost(t, "a"), newHost(t, "b")
 	a.layout.Disks[0].FreeZeros = true

@@ -13,8 +13,8 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// QEMU commits the overlays of a takeover once. If that fails, as on a full disk, the guest runs on
-// with all three layers, but QEMU begins no COLO any more (replication_done in
+// QEMU commits the overlays of a takeover once. If that fails, as on a full disk, the VM keeps
+// running with all three layers, but QEMU begins no COLO any more (replication_done in
 // block/replication.c).
 
 // ErrCommitFailed says that the overlays are in use, and nothing commits them.
@@ -26,7 +26,7 @@ const longestRecommit = 10 * time.Second
 func jobRecommit(i int) string { return fmt.Sprintf("colod-recommit%d", i) }
 
 // hasInternalJob reports whether QEMU still replicates or commits. No query lists these jobs, but
-// their filters are nodes with generated names.
+// their filters are block nodes with generated names.
 func hasInternalJob(ns map[string]blockNode) bool {
 	for name, n := range ns {
 		if strings.HasPrefix(name, "#") && (n.Driver == "mirror_top" || n.Driver == "copy-before-write") {
@@ -37,8 +37,8 @@ func hasInternalJob(ns map[string]blockNode) bool {
 }
 
 // Recommit is [Layout.AwaitCommit], but repeats a commit that has failed. QEMU commits only what no
-// other node is on, so the guest is paused for that, as in [Layout.Enlarge]. pausing is called
-// before.
+// other block node is on, so the VM is paused for that, as in [Layout.Enlarge]. pausing is called
+// before the pause.
 func (l *Layout) Recommit(ctx context.Context, q QMP, pausing func()) error {
 	if err := l.AwaitCommit(ctx, q); !errors.Is(err, ErrCommitFailed) {
 		return err
@@ -67,7 +67,7 @@ func (l *Layout) Recommit(ctx context.Context, q QMP, pausing func()) error {
 	return nil
 }
 
-// checkRecommit spares the guest a pause that would be in vain.
+// checkRecommit spares the VM a pause that would be in vain.
 func (l *Layout) checkRecommit(i int) error {
 	if l.isRecommitSlow.Load() {
 		return fmt.Errorf("that needs a pause of over %v; shut the VM down and start it again", longestRecommit)
@@ -84,8 +84,8 @@ func (l *Layout) checkRecommit(i int) error {
 	return nil
 }
 
-// retireOverlays makes sure that the overlays which the guest has left are never committed again.
-// On a full disk, QEMU may have closed them without their mark.
+// retireOverlays makes sure that the overlays which the VM has left are never committed again. On a
+// full disk, QEMU may have closed them without their mark.
 func (l *Layout) retireOverlays(ns map[string]blockNode) (failures error) {
 	g, unread := l.Ledger()
 	for _, i := range l.replicated() {
@@ -99,7 +99,7 @@ func (l *Layout) retireOverlays(ns map[string]blockNode) (failures error) {
 	return failures
 }
 
-// recommitDisk may end at any step: [Layout.Settle] gives the guest whatever layers are left.
+// recommitDisk may end at any step: [Layout.Settle] gives the VM whichever layers are left.
 func (l *Layout) recommitDisk(ctx context.Context, q QMP, i int, pausing func()) (err error) {
 	var st struct{ Status string }
 	if err := q.Run(ctx, "query-status", nil, &st); err != nil || st.Status != running {
@@ -149,7 +149,7 @@ func (l *Layout) restoreQuorum(ctx context.Context, q QMP, i int) error {
 	if err != nil {
 		return err
 	}
-	l.noteOverlays(ns) // before the guest writes again
+	l.noteOverlays(ns) // before the VM writes again
 	_, overlaid := ns[nodeActive(i)]
 	if !overlaid {
 		if err := errors.Join(l.retireOverlays(ns), l.bare(ctx, q, i)); err != nil {

@@ -6,12 +6,12 @@ import (
 	"syscall"
 )
 
-// A write must fail if the image here has not taken it, because the guest reads from that image.
-// But a disk's quorum is content with either child, and its threshold cannot be changed while the
-// guest runs. So the other node's image gets each write and flush, and never votes for one:
+// A write must fail if the image here has not taken it, because the VM reads from that image. But a
+// disk's quorum is content with either child, and its threshold cannot be changed while the VM
+// runs. So the other host's image gets each write and flush, and never votes for their success:
 //
 //	quorum (needs 1) -> the image here
-//	                 -> remote (needs 2) -> replica: the other node's image
+//	                 -> remote (needs 2) -> replica: the other host's image
 //	                                     -> veto: fails them
 //
 // A quorum waits for all its children, and reports the error of each (block/quorum.c). A read that
@@ -20,13 +20,13 @@ import (
 func nodeReplica(i int) string { return fmt.Sprintf("colod-replica%d", i) }
 func nodeVeto(i int) string    { return fmt.Sprintf("colod-veto%d", i) }
 
-// nodeTruce lifts the veto until the next write. When QEMU has stopped a guest, it flushes each
-// node that blockdev-add has made, in that order (bdrv_flush_all), and a failure of the remote
-// would end the migration. Nothing else flushes this node, and its flush sends the veto an event
-// that a quorum's does not.
+// nodeTruce lifts the veto until the next write. When QEMU has stopped a VM, it flushes each block
+// node that blockdev-add has made, in the order of their making (bdrv_flush_all), and a failure of
+// the remote would end the migration. Nothing else flushes this block node, and its flush sends the
+// veto an event that a quorum's flush does not.
 func nodeTruce(i int) string { return fmt.Sprintf("colod-truce%d", i) }
 
-// attach adds the other node's image to the quorum.
+// attach adds the other host's image to the quorum.
 func (l *Layout) attach(ctx context.Context, q QMP, s *Sync, i int) error {
 	// A quorum passes holes on only if all its children can, so the veto has the same export below
 	// it.
@@ -44,8 +44,8 @@ func (l *Layout) attach(ctx context.Context, q QMP, s *Sync, i int) error {
 	if err := q.Run(ctx, "blockdev-add", obj{"driver": "blkdebug", "node-name": nodeTruce(i), "image": veto}, nil); err != nil {
 		return err
 	}
-	// QEMU skips the flush of a node that has seen no change (flushed_gen), so the veto gets one of
-	// no bytes.
+	// QEMU skips the flush of a block node that has seen no change (flushed_gen), so the veto gets
+	// a change of no bytes.
 	if err := q.Run(ctx, "human-monitor-command", obj{"command-line": "qemu-io " + nodeVeto(i) + ` "discard -q 0 0"`}, nil); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (l *Layout) attach(ctx context.Context, q QMP, s *Sync, i int) error {
 
 // detach removes the remote. In an adopted QEMU, the remote may be the other host's image itself.
 func (l *Layout) detach(ctx context.Context, q QMP, i int) error {
-	// QEMU numbers a quorum's children and gives a freed number again: the second one is always
+	// QEMU numbers a quorum's children and gives a freed number again: the second child is always
 	// children.1.
 	err := q.Run(ctx, "x-blockdev-change", obj{"parent": nodeDisk(i), "child": "children.1"}, nil)
 	if err != nil && !absent(err) {

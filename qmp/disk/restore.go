@@ -15,13 +15,13 @@ import (
 // A restore is a rollback whose content comes from a backup. The content is received into raw files
 // next to the snapshots. Their names end in .part, so [Layout.Sweep] removes them after a crash.
 
-// Variables are the UEFI variables that the guest gets with the disks of a rollback.
+// Variables are the UEFI variables that the VM gets with the disks of a rollback.
 type Variables struct {
 	Path string `json:"path"`
 	Data []byte `json:"data"`
 }
 
-// Origin names what the guest's disks are set back to.
+// Origin names what the VM's disks are set back to.
 func (r *Rollback) Origin() string {
 	if r.Restores {
 		return r.To
@@ -29,8 +29,8 @@ func (r *Rollback) Origin() string {
 	return "snapshot " + r.To
 }
 
-// checkOthers refuses an exchange of some disks if another one has no image. That would become an
-// empty disk, which would then replace the other host's.
+// checkOthers refuses an exchange of some disks if another disk has no image. That disk would
+// become an empty one, which would then replace the other host's.
 func (l *Layout) checkOthers(disks []SavedDisk) error {
 	for _, i := range l.replicated() {
 		d := &l.Disks[i]
@@ -42,8 +42,8 @@ func (l *Layout) checkOthers(disks []SavedDisk) error {
 	return nil
 }
 
-// FitRestore says why the guest cannot get these disks of a backup. Its other disks stay as they
-// are. The index -1 of a single disk is replaced by that of the guest's only one.
+// FitRestore says why the VM cannot get these disks of a backup. Its other disks stay as they are.
+// The index -1 of a single disk is replaced by the index of the VM's only replicated disk.
 func (l *Layout) FitRestore(disks []SavedDisk) error {
 	own := l.replicated()
 	if len(disks) == 0 {
@@ -110,8 +110,8 @@ func (l *Layout) PrepareRestore(ctx context.Context, name string, disks []SavedD
 	return l.prepareCopies(ctx, r, received, from, progress)
 }
 
-// makeMissing puts empty images where the guest's are gone, so that the exchange has something to
-// set aside.
+// makeMissing puts empty images where the VM's images are gone, so that the exchange has something
+// to set aside.
 func (l *Layout) makeMissing(ctx context.Context) error {
 	for _, i := range l.replicated() {
 		if _, err := os.Stat(l.Disks[i].Path); errors.Is(err, fs.ErrNotExist) {
@@ -127,7 +127,7 @@ func (l *Layout) makeMissing(ctx context.Context) error {
 // disks.
 func (l *Layout) keptVariablesPath(s *Saved) string { return filepath.Join(l.savedDir(), s.ID+".vars") }
 
-// keptVariables are those that go with the disks of s; nil if there are none.
+// keptVariables are the UEFI variables that go with the disks of s; nil if there are none.
 func (l *Layout) keptVariables(s *Saved) (*Variables, error) {
 	data, err := os.ReadFile(l.keptVariablesPath(s))
 	if errors.Is(err, fs.ErrNotExist) || l.VariablesPath == "" {
@@ -136,7 +136,7 @@ func (l *Layout) keptVariables(s *Saved) (*Variables, error) {
 	return &Variables{l.VariablesPath, data}, err
 }
 
-// exchangeVariables keeps the guest's UEFI variables and replaces them. It can be repeated.
+// exchangeVariables keeps the VM's UEFI variables and replaces them. It can be repeated.
 func (l *Layout) exchangeVariables(r *Rollback) error {
 	v, kept := r.Variables, l.keptVariablesPath(&r.Kept)
 	if v == nil {

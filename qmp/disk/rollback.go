@@ -13,28 +13,28 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// A guest's disks are set back to a snapshot in three steps, of which a file in the layout's
-// directory tells. While the guest runs, copies of the snapshot are made next to the images. Then
-// the guest is ended. At last the images change places with the copies, and become a snapshot
-// themselves. From the beginning of that last step on it can only be completed, whatever happens:
-// it consists of renames, which are made again until all are done. Nothing may use the images
-// before that.
+// A VM's disks are set back to a snapshot in three steps, which a file in the layout's directory
+// records. While the VM runs, copies of the snapshot are made next to the images. Then the VM is
+// ended. At last the images change places with the copies, and become a snapshot themselves. From
+// the beginning of that last step on, the rollback can only be completed, whatever happens: it
+// consists of renames, which are made again until all are done. Nothing may use the images before
+// that.
 
-// Rollback is one that is not finished.
+// Rollback describes a rollback that is not finished.
 type Rollback struct {
 	Format int          `json:"format"` // rollbackFormat
 	To     string       `json:"to"`     // name of the snapshot
 	Kept   Saved        `json:"kept"`   // what becomes of the present images
 	Stage  string       `json:"stage"`
 	Moves  []ImageMoves `json:"moves"`
-	// Loads: the guest is to go on with the memory of the snapshot when it is started.
+	// Loads: the VM is to resume with the memory of the snapshot when it is started.
 	Loads bool `json:"loads,omitempty"`
-	// Wished: a stored wish says whether it is still wanted. A rollback without Wished is
-	// wanted until it is finished.
+	// Wished: a stored request says whether the rollback is still wanted. A rollback without Wished
+	// is wanted until it is finished.
 	Wished bool `json:"wished,omitempty"`
 	// Restores: the content is that of a backup, which To names.
 	Restores  bool       `json:"restores,omitempty"`
-	Variables *Variables `json:"variables,omitempty"` // nil: the guest keeps its own
+	Variables *Variables `json:"variables,omitempty"` // nil: the VM keeps its own variables
 }
 
 const rollbackFormat = 1
@@ -43,7 +43,7 @@ const rollbackFormat = 1
 const (
 	RollbackReady = "ready" // the copies are complete
 	rollbackMoves = "moves" // the images are being exchanged
-	RollbackDone  = "done"  // the guest's disks are those of the snapshot
+	RollbackDone  = "done"  // the VM's disks are those of the snapshot
 )
 
 // ImageMoves are the two renames of one disk. They are kept, because a link at the disk's path
@@ -86,8 +86,9 @@ func (l *Layout) noteRollback(r *Rollback) error {
 	return nil
 }
 
-// PrepareRollback makes the copies of a snapshot. If it has the guest's memory, the guest goes on
-// with that. kept describes what becomes of the present images; its disks are filled in.
+// PrepareRollback makes the copies of a snapshot. If the snapshot has the VM's memory, the VM
+// resumes with that memory. kept describes what becomes of the present images; its disks are filled
+// in.
 func (l *Layout) PrepareRollback(ctx context.Context, to *Saved, kept Saved, progress func(disk int, done, total int64)) (
 	r *Rollback, err error,
 ) {
@@ -118,7 +119,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 		n, there := at[i]
 		d := &l.Disks[i]
 		switch {
-		case !there: // it was added later, and keeps its content
+		case !there: // the disk was added later, and keeps its content
 			continue
 		case d.Device:
 			return nil, fmt.Errorf("disk %d is the block device %s: only image files can be rolled back; "+
@@ -127,7 +128,7 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 			return nil, fmt.Errorf("disk %d has %d bytes in snapshot %s, the configuration says %d: correct its size on all hosts",
 				i, to.Disks[n].Size, to.Name, d.Size)
 		}
-		if base := d.basedOn(); len(base) > 0 { // its name may lead nowhere from where snapshots are
+		if base := d.basedOn(); len(base) > 0 { // the backing file's name may lead nowhere from the snapshots' directory
 			return nil, fmt.Errorf("disk %d: %s needs its backing file %s, and a snapshot must need no other file: shut the VM down, "+
 				"merge both (qemu-img rebase -f qcow2 -b '' %s), and start it", i, d.Path, base[0], d.Path)
 		}
@@ -161,13 +162,13 @@ func (l *Layout) prepareCopies(ctx context.Context, r *Rollback, to *Saved, from
 	return r, l.noteRollback(r)
 }
 
-// Exchange gives a guest that has ended the disks of the snapshot. Once that has begun, an error
-// leaves it to [Layout.Resume].
+// Exchange gives a VM that has ended the disks of the snapshot. Once that has begun, an error
+// leaves the rest to [Layout.Resume].
 func (l *Layout) Exchange(ctx context.Context, r *Rollback) error {
 	if err := l.makeMissing(ctx); err != nil {
 		return err
 	}
-	for _, i := range l.replicated() { // a VM that runs without colod would go on writing into what is a snapshot then
+	for _, i := range l.replicated() { // a QEMU that runs without colod would keep writing into what has become a snapshot
 		if err := l.Disks[i].checkLocks(); err != nil {
 			return fmt.Errorf("disk %d: %w", i, err)
 		}
@@ -175,7 +176,7 @@ func (l *Layout) Exchange(ctx context.Context, r *Rollback) error {
 	if _, err := l.Recover(ctx); err != nil { // what a takeover has left belongs to the present images
 		return err
 	}
-	if err := l.Touched(); err != nil { // the next copy to this node begins with a comparison
+	if err := l.Touched(); err != nil { // the next copy to this host begins with a comparison
 		return err
 	}
 	r.Stage = rollbackMoves
@@ -185,8 +186,8 @@ func (l *Layout) Exchange(ctx context.Context, r *Rollback) error {
 	return l.move(r)
 }
 
-// TakeMemory returns the snapshot whose memory the guest goes on with, and the file with it; nil if
-// the guest boots. The memory fits the disks as long as nothing has written to them. So a guest
+// TakeMemory returns the snapshot whose memory the VM resumes with, and the file of that memory;
+// nil if the VM boots. The memory fits the disks as long as nothing has written to them. So a VM
 // whose start fails after this boots the next time.
 func (l *Layout) TakeMemory() (s *Saved, file string, err error) {
 	r, err := l.Unfinished()
@@ -251,7 +252,7 @@ func (m *ImageMoves) do() error {
 		return err
 	}
 	if _, err := os.Lstat(m.Saved); errors.Is(err, fs.ErrNotExist) {
-		if err := atomicfile.SyncFiles(m.Image); err != nil && !errors.Is(err, fs.ErrNotExist) { // a VM that was killed has not
+		if err := atomicfile.SyncFiles(m.Image); err != nil && !errors.Is(err, fs.ErrNotExist) { // a QEMU that was killed has not synced the image
 			return err
 		}
 		if err := atomicfile.Rename(m.Image, m.Saved); err != nil {
@@ -266,7 +267,7 @@ func (m *ImageMoves) do() error {
 	return atomicfile.SyncDir(filepath.Dir(m.Image))
 }
 
-// EndRollback forgets one that is done, or was not begun. None there is no error.
+// EndRollback forgets a rollback that is done, or was not begun. It is no error if there is none.
 func (l *Layout) EndRollback() error {
 	r, err := l.Unfinished()
 	switch {
@@ -295,7 +296,7 @@ func (l *Layout) Sweep() {
 		}
 	}
 	for _, dir := range dirs {
-		files, _ := os.ReadDir(dir) // most have none
+		files, _ := os.ReadDir(dir) // most of these directories do not exist
 		for _, f := range files {
 			if strings.HasSuffix(f.Name(), part("")) {
 				os.Remove(filepath.Join(dir, f.Name()))

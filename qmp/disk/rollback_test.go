@@ -15,7 +15,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// withSaved is a guest of two disks with a snapshot. Each byte of an image says what it is.
+// withSaved is a VM of two disks with a snapshot. Each byte of an image says what it is.
 func withSaved(t *testing.T) (*Layout, *Saved) {
 	t.Helper()
 	dir := t.TempDir()
@@ -62,8 +62,8 @@ func ready(t *testing.T, l *Layout, s *Saved, name string) *Rollback {
 	return r
 }
 
-// TestRollbackInterrupted: wherever a rollback ends, the guest has all its present disks or all
-// those of the snapshot, and the others are kept.
+// TestRollbackInterrupted: wherever a rollback ends, the VM has all its present disks or all those
+// of the snapshot, and the others are kept.
 func TestRollbackInterrupted(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for renames := range 5 {
@@ -109,7 +109,7 @@ func TestRollbackInterrupted(t *testing.T) {
 	}
 }
 
-// TestRollbackNotBegun: a rollback that has not ended the guest leaves nothing.
+// TestRollbackNotBegun: a rollback that has not ended the VM leaves nothing.
 func TestRollbackNotBegun(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)
@@ -134,7 +134,7 @@ func TestRollbackNotBegun(t *testing.T) {
 	}
 }
 
-// TestSavedNames: a name or a description of another node leads to no other files.
+// TestSavedNames: a name or a description of another host leads to no other files.
 func TestSavedNames(t *testing.T) {
 	l, s := withSaved(t)
 	for _, name := range []string{"", "old", "../x", "a/b", ".json", "-x", "a b", "a\n"} {
@@ -158,7 +158,7 @@ func TestSavedNames(t *testing.T) {
 	}
 }
 
-// TestRollbackFormats: the guest keeps the format of its image, whatever that of the snapshot is.
+// TestRollbackFormats: the VM keeps the format of its image, whatever that of the snapshot is.
 func TestRollbackFormats(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	for _, f := range [][2]string{{QCOW2, QCOW2}, {QCOW2, Raw}, {Raw, QCOW2}} { // of the image, and of the snapshot
@@ -186,7 +186,7 @@ func TestRollbackFormats(t *testing.T) {
 	}
 }
 
-// TestRollbackInUse: images that a VM still has stay in their place.
+// TestRollbackInUse: images that a QEMU still has open stay in their place.
 func TestRollbackInUse(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	l, s := withSaved(t)

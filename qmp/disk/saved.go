@@ -20,11 +20,11 @@ import (
 	"colod/internal/vmid"
 )
 
-// A saved snapshot is what the replicated disks of a guest held at one moment, in whole images of
+// A saved snapshot is what the replicated disks of a VM held at one moment, in whole images of
 // their own: PATH.snapshots/NAME.qcow2 for the disk at PATH. They need no other file. A small file
-// in the layout's directory describes them. It is written before the images get their names: so all
-// that have one belong to a snapshot that is listed and can be deleted, if only some of its images
-// are there.
+// in the layout's directory describes them. It is written before the images get their names: so
+// every image with its final name belongs to a snapshot that is listed and can be deleted, even if
+// only some of its images are there.
 
 // SavedFormat is the version of a snapshot's description.
 const SavedFormat = 1
@@ -32,16 +32,16 @@ const SavedFormat = 1
 // Saved describes a saved snapshot.
 type Saved struct {
 	Format int          `json:"format"` // SavedFormat
-	ID     string       `json:"id"`     // the same on all nodes
+	ID     string       `json:"id"`     // the same on all hosts
 	Name   string       `json:"name"`
-	Time   time.Time    `json:"time"`           // that the disks are of
-	Frozen bool         `json:"frozen"`         // the guest's file systems were frozen at that time
-	Note   string       `json:"note,omitempty"` // why not
+	Time   time.Time    `json:"time"`           // the moment that the disks show
+	Frozen bool         `json:"frozen"`         // the VM's file systems were frozen at that time
+	Note   string       `json:"note,omitempty"` // why they were not frozen
 	Disks  []SavedDisk  `json:"disks"`
 	Memory *SavedMemory `json:"memory,omitempty"` // of the same moment; nil: it was not saved
-	Nodes  []string     `json:"nodes,omitempty"`  // other nodes that have it, as far as is known here
-	VM     string       `json:"vm,omitempty"`     // ID of the VM; without one, Time tells whose it is
-	// Deleted: it is only known that it was deleted, for nodes that do not know it yet.
+	Nodes  []string     `json:"nodes,omitempty"`  // other hosts that have the snapshot, as far as is known here
+	VM     string       `json:"vm,omitempty"`     // ID of the VM; without it, Time tells which VM the snapshot belongs to
+	// Deleted: it is only known that it was deleted, for hosts that do not know it yet.
 	Deleted bool `json:"deleted,omitempty"`
 }
 
@@ -49,22 +49,21 @@ type Saved struct {
 type SavedDisk struct {
 	Disk   int    `json:"disk"`            // its place in the layout
 	Format string `json:"format"`          // of its image
-	Size   int64  `json:"size"`            // that the guest sees, bytes
-	Bytes  int64  `json:"bytes"`           // that its image takes
+	Size   int64  `json:"size"`            // in bytes, as the VM sees it
+	Bytes  int64  `json:"bytes"`           // the space that its image takes
 	Image  string `json:"image,omitempty"` // file name of the disk, which finds it when its place has changed
 }
 
 // Memory is the format of the file with the memory of a snapshot.
 const Memory = "memory"
 
-// SavedMemory is the guest's memory, with what its devices know. Its file is beside the image of a
-// disk.
+// SavedMemory is the VM's memory, with its devices' state. Its file is beside the image of a disk.
 type SavedMemory struct {
 	SavedDisk
-	Guest json.RawMessage `json:"guest"` // the VM that can go on with it, in the words of whoever launches VMs
+	Guest json.RawMessage `json:"guest"` // describes the QEMU that can resume with the memory, in the caller's own format
 }
 
-// Parts are all that a snapshot has a file of.
+// Parts are the snapshot's disks and its memory, each of which has a file.
 func (s *Saved) Parts() []*SavedDisk {
 	var all []*SavedDisk
 	for i := range s.Disks {
@@ -84,7 +83,7 @@ var ErrNoSaved = errors.New("there is no such snapshot")
 func (l *Layout) savedDir() string { return filepath.Join(l.Dir, "snapshots") }
 
 // Saved returns the snapshots that are known here, the oldest first, also those that were deleted.
-// Those with a damaged description are left out, and so are copied from the other node again.
+// Snapshots with a damaged description are left out, and so are copied from the other host again.
 func (l *Layout) Saved() ([]Saved, error) {
 	return l.ListSaved(func(error) {})
 }
@@ -126,7 +125,7 @@ func (l *Layout) ListSaved(damaged func(error)) ([]Saved, error) {
 }
 
 // followDisks gives the parts of a snapshot the places that their disks have now, and leaves out
-// those of disks that were removed. Their images stay beside the image of such a disk.
+// the parts of disks that were removed. Their images stay beside the image of such a disk.
 func (l *Layout) followDisks(s *Saved) {
 	var then [MaxDisks]string
 	for _, d := range s.Disks {
@@ -142,7 +141,7 @@ func (l *Layout) followDisks(s *Saved) {
 			left = append(left, d)
 		}
 	}
-	if left == nil { // it stays listed, and can be deleted
+	if left == nil { // the snapshot stays listed, and can be deleted
 		return
 	}
 	if s.Disks = left; s.Memory != nil {
@@ -169,7 +168,7 @@ func (l *Layout) ValidSaved(s *Saved) error {
 	return nil
 }
 
-// Replaced reports whether a rollback has made a snapshot here of which no other node has a copy,
+// Replaced reports whether a rollback has made a snapshot here of which no other host has a copy,
 // as far as is known.
 func (l *Layout) Replaced() bool {
 	all, _ := l.Saved()
@@ -178,7 +177,7 @@ func (l *Layout) Replaced() bool {
 	})
 }
 
-// ReplacedPrefix is how the names of snapshots begin that a rollback has made.
+// ReplacedPrefix begins the names of the snapshots that a rollback has made.
 const ReplacedPrefix = "replaced-"
 
 // Find returns the snapshot of that name.
@@ -235,7 +234,7 @@ func (l *Layout) savedFile(name string, d *SavedDisk) string {
 // place is the image file itself, where the path is a link to it. The file need not be there.
 func (d *Disk) place() string {
 	path := d.Path
-	for range 40 { // links that Linux follows
+	for range 40 { // the most links that Linux follows
 		if real, err := filepath.EvalSymlinks(path); err == nil {
 			return real
 		}
@@ -271,8 +270,8 @@ func (l *Layout) SavedFiles(s *Saved) ([]string, error) {
 // part is the name of an image that is not complete.
 func part(path string) string { return path + ".part" }
 
-// Save copies the disks of a running guest's snapshot, which qemu-img finds at source.
-// [Layout.Keep] makes a saved one of the copies, and [Layout.Discard] removes them.
+// Save copies the disks of a running VM's snapshot, which qemu-img finds at source. [Layout.Keep]
+// makes a saved snapshot of the copies, and [Layout.Discard] removes them.
 func (l *Layout) Save(ctx context.Context, s *Saved, source func(disk int) string, progress func(disk int, done, total int64)) error {
 	var jobs []conversion
 	for _, i := range l.replicated() {
@@ -288,7 +287,7 @@ func (l *Layout) Save(ctx context.Context, s *Saved, source func(disk int) strin
 func (l *Layout) SaveMemory(s *Saved, most int64) (*os.File, error) {
 	space := spaces{}
 	for _, i := range l.replicated() {
-		used, _, err := allocated(l.Disks[i].Path) // a block device has none: its copy finds out
+		used, _, err := allocated(l.Disks[i].Path) // a block device counts as 0 here; its copy checks the space
 		if err == nil {
 			err = space.take(l, filepath.Dir(l.savedFile(s.Name, &SavedDisk{Disk: i, Format: QCOW2})), used)
 		}
@@ -307,7 +306,7 @@ func (l *Layout) SaveMemory(s *Saved, most int64) (*os.File, error) {
 	return f, err
 }
 
-// MayReceive says why a snapshot of another node cannot be copied to this one.
+// MayReceive says why a snapshot of another host cannot be copied to this one.
 func (l *Layout) MayReceive(s *Saved) error {
 	if was, err := l.Find(s.Name); err == nil && was.ID != s.ID {
 		return fmt.Errorf("there is another snapshot %s: delete one of the two", s.Name)
@@ -324,7 +323,7 @@ func (l *Layout) MayReceive(s *Saved) error {
 	return nil
 }
 
-// Receiving opens the file into which another node's image is written; see [Layout.Save].
+// Receiving opens the file into which another host's image is written; see [Layout.Save].
 func (l *Layout) Receiving(s *Saved, d *SavedDisk) (*os.File, error) {
 	return os.OpenFile(part(l.savedFile(s.Name, d)), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 }
@@ -385,7 +384,7 @@ func (l *Layout) Describe(s *Saved) error {
 	return nil
 }
 
-// Delete removes a snapshot from this node. That it is deleted stays known.
+// Delete removes a snapshot from this host. Its description stays, and records the deletion.
 func (l *Layout) Delete(s Saved) error {
 	for _, d := range s.Parts() {
 		if d.Disk >= len(l.Disks) {
@@ -397,7 +396,7 @@ func (l *Layout) Delete(s Saved) error {
 		}
 		os.Remove(filepath.Dir(path)) // if nothing else is in it
 	}
-	os.Remove(l.keptVariablesPath(&s)) // most have none
+	os.Remove(l.keptVariablesPath(&s)) // most snapshots have no such file
 	s.Deleted, s.Disks, s.Memory, s.Nodes, s.Note = true, nil, nil, nil, ""
 	return l.Describe(&s)
 }
@@ -408,8 +407,8 @@ type conversion struct {
 	from, fromFormat string
 	to, toFormat     string
 	need             int64
-	files            []string // that qemu-img needs to read it
-	owner            string   // whose owner and mode the copy gets; "": nobody else reads it
+	files            []string // the files that qemu-img needs to read the image
+	owner            string   // the file whose owner and mode the copy gets; "": nobody else reads the copy
 }
 
 // RoomError says that there is no room for a copy.
@@ -417,12 +416,12 @@ type RoomError string
 
 func (e RoomError) Error() string { return string(e) }
 
-// spaces is what is to be written to file systems, by their device.
+// spaces holds the bytes that are to be written to file systems, by their device.
 type spaces map[uint64]int64
 
-// take finds out whether the file system of a directory, which is made, has room for so much more.
-// What the guest's images there may still grow by stays free for them, or half of the free space if
-// that is less than they could take.
+// take finds out whether the file system of a directory, which it makes, has room for the given
+// bytes as well. What the VM's images there may still grow by stays free for them, or half of the
+// free space if that is less than they could take.
 func (s spaces) take(l *Layout, dir string, bytes int64) error {
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -514,7 +513,7 @@ func (l *Layout) convertOne(ctx context.Context, j *conversion, progress func(di
 			if err != nil {
 				return err
 			}
-			return f.Sync() // of the same file: qemu-img makes no new one
+			return f.Sync() // f is still the image, because qemu-img makes no new file
 		case <-t.C:
 			if used, _, err := allocated(j.to); err == nil {
 				progress(j.disk, min(used, j.need), j.need)

@@ -9,8 +9,8 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// Export offers the images of a secondary, launched with the graph of one, on the unix socket sock,
-// which must not exist. It has to be done before COLO starts.
+// Export offers the images of a secondary, launched with a secondary's block graph, on the unix
+// socket sock, which must not exist. It has to be done before COLO starts.
 func (l *Layout) Export(ctx context.Context, q QMP, sock string) error {
 	if !l.Replicates() {
 		return nil
@@ -27,13 +27,14 @@ func (l *Layout) Export(ctx context.Context, q QMP, sock string) error {
 }
 
 // offer exports an image. What is written to it while COLO runs passes QEMU's filter for what is
-// overwritten. QEMU opens it without discard, so that since 9.1 it drops the word that zeros may
-// become holes; a primary that has taken over before does not even send it.
+// overwritten. QEMU opens that filter without discard, so that since 9.1 it drops the flag that
+// zeros may become holes; a primary that has taken over before does not even send the flag.
 //
 // So where holes are wanted, zeros pass the filter as data, and the image, which looks for them,
-// makes holes: the primary's writes go through a node that takes zeros only in blocks of
-// zerosAlign, and QEMU writes the others out. It is QEMU's blkdebug, as no other node can be given
-// such a limit. The first copy, which may write a whole disk of zeros, goes to the image itself.
+// makes holes: the primary's writes go through a block node that takes zeros only in blocks of
+// zerosAlign, and QEMU writes the others out. It is QEMU's blkdebug, as no other block node can be
+// given such a limit. The first copy, which may write a whole disk of zeros, goes to the image
+// itself.
 func (l *Layout) offer(ctx context.Context, q QMP, i int) error {
 	export := func(node, name string) error {
 		return q.Run(ctx, "block-export-add", obj{"type": "nbd", "id": "colod-" + name, "node-name": node, "name": name, "writable": true}, nil)
@@ -50,11 +51,11 @@ func (l *Layout) offer(ctx context.Context, q QMP, i int) error {
 	return export(nodeBase(i), exportBase(i)) // QEMU replicates only to an image that is exported itself
 }
 
-// zerosAlign is more than a guest writes or trims at once.
+// zerosAlign is more than a VM writes or trims at once.
 const zerosAlign = 2 * maxIO
 
-// StopExport ends the export: the first step of a takeover, before COLO is left. A VM that exports
-// nothing is no error.
+// StopExport ends the export: the first step of a takeover, before COLO is left. A QEMU that
+// exports nothing is no error.
 func (l *Layout) StopExport(ctx context.Context, q QMP) error {
 	if !l.Replicates() {
 		return nil
@@ -65,8 +66,8 @@ func (l *Layout) StopExport(ctx context.Context, q QMP) error {
 	return nil
 }
 
-// Flush lets the overlays of a secondary be written out to the disk again when the guest asks for
-// it. It does not write out what they hold already: see [Layout.Promote].
+// Flush lets the overlays of a secondary be written out to the disk again when the VM asks for it.
+// It does not write out what they hold already: see [Layout.Promote].
 func (l *Layout) Flush(ctx context.Context, q QMP) error {
 	var all []obj
 	for _, i := range l.replicated() {
@@ -108,10 +109,10 @@ func (l *Layout) noteOverlays(ns map[string]blockNode) bool {
 
 // AwaitCommit returns when QEMU has committed the overlays of a former secondary into its images
 // and has closed them, which it does by itself after a takeover. Call it before the VM is paused: a
-// commit that ends in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go. If it
-// has failed, the error is [ErrCommitFailed].
+// commit that ends in that instant freezes the disk in QEMU 7.2, like the jobs in delta.go. If the
+// commit has failed, the error is [ErrCommitFailed].
 func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
-	const mostIdle = 10 // looks in a row that find no job
+	const mostIdle = 10 // polls in a row that find no job
 	for began, idle := time.Now(), 0; ; {
 		wait := min(pollInterval/2+time.Since(began)/100, 25*pollInterval) // Quitting relies on the last look
 		ns, err := nodes(ctx, q)
@@ -124,7 +125,7 @@ func (l *Layout) AwaitCommit(ctx context.Context, q QMP) error {
 		if idle++; hasInternalJob(ns) {
 			idle = 0
 		} else if idle == mostIdle {
-			return errors.Join(ErrCommitFailed, l.retireOverlays(ns)) // those of the other disks
+			return errors.Join(ErrCommitFailed, l.retireOverlays(ns)) // retires the overlays of the other disks
 		}
 		if err := bounded.Sleep(ctx, wait); err != nil {
 			return fmt.Errorf("wait until what was written before the takeover is in the image: %w", err)

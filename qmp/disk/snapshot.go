@@ -10,18 +10,18 @@ import (
 	"syscall"
 )
 
-// A snapshot is what the replicated disks of a running guest held at one instant. QEMU offers it by
-// NBD, read-only, while the guest goes on: what the guest overwrites is first kept in a file here
+// A snapshot is what the replicated disks of a running VM held at one instant. QEMU offers it by
+// NBD, read-only, while the VM keeps running: what the VM overwrites is first kept in a file here
 // (QEMU's copy-before-write filter).
 //
-// The guest never waits for a reader, and never pays for one: where its old data cannot be kept,
-// the snapshot breaks, not the write. The filter is above the quorum, so that protection can end
-// and begin below it.
+// The VM never waits for a reader, and never pays for one: where its old data cannot be kept, the
+// snapshot breaks, not the write. The filter is above the quorum, so that protection can end and
+// begin below it.
 
-// ErrNoSnapshotRoom: what the guest overwrites could not be kept any longer.
+// ErrNoSnapshotRoom: what the VM overwrites could not be kept any longer.
 var ErrNoSnapshotRoom = errors.New("no room for what the VM overwrites meanwhile")
 
-// minSnapshotRoom is what must be free to begin with.
+// minSnapshotRoom is the free space that a snapshot needs to begin.
 const minSnapshotRoom = 64 << 20
 
 // SnapshotDisk is one disk of a snapshot.
@@ -31,8 +31,8 @@ type SnapshotDisk struct {
 	Export string // its name on the NBD server
 }
 
-// PrepareSnapshot makes the nodes of a snapshot; [Layout.MakeKept] comes before. The guest's writes
-// pass them from [Layout.TakeSnapshot] on.
+// PrepareSnapshot makes the block nodes of a snapshot; [Layout.MakeKept] comes before. The VM's
+// writes pass them from [Layout.TakeSnapshot] on.
 //
 // Nothing else may change the block graph during this and the steps that follow, but it may between
 // them.
@@ -45,7 +45,7 @@ func (l *Layout) PrepareSnapshot(ctx context.Context, q QMP) error {
 	return nil
 }
 
-// SnapshotPaused is PrepareSnapshot and TakeSnapshot for a guest that is paused at the end of a
+// SnapshotPaused is PrepareSnapshot and TakeSnapshot for a VM that is paused at the end of a
 // migration.
 func (l *Layout) SnapshotPaused(ctx context.Context, q QMP, sock string) error {
 	err := l.wake(ctx, q, sock)
@@ -59,7 +59,7 @@ func (l *Layout) SnapshotPaused(ctx context.Context, q QMP, sock string) error {
 }
 
 // wake has QEMU use the images again that it has given away at the end of a migration. There is a
-// command for that since QEMU 10 only. But QEMU does it with each node that it exports, too
+// command for that since QEMU 10 only. But QEMU does it with each block node that it exports, too
 // (blk_exp_add in block/export/export.c).
 func (l *Layout) wake(ctx context.Context, q QMP, sock string) error {
 	if err := listen(ctx, q, sock); err != nil {
@@ -73,8 +73,8 @@ func (l *Layout) wake(ctx context.Context, q QMP, sock string) error {
 	return unlend(ctx, q, exportPrefix)
 }
 
-// TakeSnapshot is the instant: QEMU holds the requests to all these nodes back until all are
-// changed.
+// TakeSnapshot fixes the instant of the snapshot: QEMU holds the requests to all these block nodes
+// back until all are changed.
 func (l *Layout) TakeSnapshot(ctx context.Context, q QMP) error {
 	var fronts []obj
 	for _, i := range l.replicated() {
@@ -106,17 +106,17 @@ func (l *Layout) OfferSnapshot(ctx context.Context, q QMP, sock string) ([]Snaps
 	return disks, nil
 }
 
-// addFilter makes the nodes of a disk's snapshot. Nothing passes the filter yet.
+// addFilter makes the block nodes of a disk's snapshot. Nothing passes the filter yet.
 func (l *Layout) addFilter(ctx context.Context, q QMP, i int) error {
-	// A checkpoint flushes every node while the guest stands still; what is kept here is worth
+	// A checkpoint flushes every block node while the VM is paused; what is kept here is worth
 	// nothing after a crash.
 	quick := obj{"no-flush": true}
 	st, err := os.Stat(l.kept(i))
 	if err != nil {
 		return err
 	}
-	// A raw node of fixed size is the limit: it refuses what goes beyond, before the file system is
-	// full for others.
+	// A raw node of fixed size is the limit: it refuses writes beyond that size, before the file
+	// system is full for others.
 	kept := obj{
 		"driver": QCOW2, "node-name": nodeKept(i), "cache": quick,
 		"file": obj{"driver": Raw, "size": st.Size(), "cache": quick, "file": obj{"driver": "file", "filename": l.kept(i), "cache": quick}},
@@ -133,18 +133,18 @@ func (l *Layout) addFilter(ctx context.Context, q QMP, i int) error {
 	return l.route(ctx, q, i, nodeFront(i))
 }
 
-// cbwTimeout is how long a write of the guest's may wait for its old data to be kept, in seconds,
+// cbwTimeout is how long a write of the VM's may wait for its old data to be kept, in seconds,
 // before the snapshot breaks.
 const cbwTimeout = 5
 
-// front is the node that the guest's device is on during a snapshot. Its only use is that
-// blockdev-reopen can put others below it, for several disks at once.
+// front is the block node that the VM's device is on during a snapshot. Its only use is that
+// blockdev-reopen can put other block nodes below it, for several disks at once.
 func front(i int, below string) obj {
 	return obj{"driver": Raw, "node-name": nodeFront(i), "file": below}
 }
 
-// DropSnapshot takes a snapshot out of the block graph, and removes what was kept for it. None
-// there is no error.
+// DropSnapshot takes a snapshot out of the block graph, and removes what was kept for it. It is no
+// error if there is no snapshot.
 func (l *Layout) DropSnapshot(ctx context.Context, q QMP) error {
 	if !l.Replicates() {
 		return nil
@@ -174,7 +174,7 @@ func (l *Layout) DropSnapshot(ctx context.Context, q QMP) error {
 	return errors.Join(errs...)
 }
 
-// ForgetSnapshot removes what was kept for the snapshot of a VM that has ended.
+// ForgetSnapshot removes what was kept for the snapshot of a QEMU that has ended.
 func (l *Layout) ForgetSnapshot() error {
 	var errs []error
 	for _, i := range l.replicated() {
@@ -229,8 +229,7 @@ func (l *Layout) SnapshotFull() bool {
 	return false
 }
 
-// MakeKept makes the files for what the guest overwrites. They share three quarters of what is
-// free.
+// MakeKept makes the files for what the VM overwrites. They share three quarters of the free space.
 func (l *Layout) MakeKept(ctx context.Context) error {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
 		return fmt.Errorf("prepare the snapshot: %w", err)
@@ -251,8 +250,8 @@ func (l *Layout) MakeKept(ctx context.Context) error {
 		if err := l.create(ctx, l.kept(i), size, "-f", QCOW2); err != nil {
 			return fmt.Errorf("prepare the snapshot: %w", err)
 		}
-		// A whole disk, its tables (an eighth of a thousandth) and some more need no more than
-		// that.
+		// The limit is enough for a whole disk, its tables (an eighth of a thousandth) and a
+		// margin.
 		limit := min(size+size>>10+8<<20, free/4*3/all*(size>>20)) &^ 0xffff
 		if err := os.Truncate(l.kept(i), limit); err != nil {
 			return fmt.Errorf("prepare the snapshot: %w", err)

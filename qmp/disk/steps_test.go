@@ -27,7 +27,7 @@ import (
 	"colod/qmp/qemutest"
 )
 
-// These tests pin the steps of docs/dev/resync.md, of a takeover and of a restore, without a VM.
+// These tests pin the steps of docs/dev/resync.md, of a takeover and of a restore, without a QEMU.
 
 // fakeQEMU accepts every command, and keeps it with its arguments as JSON.
 type fakeQEMU struct {
@@ -51,7 +51,8 @@ func (q *fakeQEMU) got(words ...string) bool {
 	})
 }
 
-// withBitmaps returns a QEMU with a gate, an activity log, and bitmaps of a session on a node.
+// withBitmaps returns a QEMU with a gate, an activity log, and bitmaps of a session on a block
+// node.
 func withBitmaps(node, session string, numbers ...uint64) *fakeQEMU {
 	n := blockNode{Name: node}
 	for _, number := range numbers {
@@ -217,7 +218,7 @@ func TestDifferenceNeedsARecord(t *testing.T) {
 	}
 }
 
-// withOverlays returns the disk of a secondary whose guest has written nothing.
+// withOverlays returns the disk of a secondary that has written nothing.
 func withOverlays(t *testing.T) *Layout {
 	need.Programs(t, "qemu-img")
 	l := withOneImage(t)
@@ -242,7 +243,7 @@ func TestTakeoverSyncsInOrder(t *testing.T) {
 			t.Errorf("an overlay is not synced: %v, %+v", err, ledger())
 		}
 
-		// The VM has ended before the end of its commit.
+		// QEMU has ended before the end of its commit.
 		must.OK(t, l.update(true, func(g *Ledger) { g.Synced = true }))
 		w.Require(t, l.Disks[0].Path, func() bool { return ledger().Committing }, func() error {
 			_, err := l.FinishTakeover(t.Context(), nil)

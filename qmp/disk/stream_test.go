@@ -129,7 +129,7 @@ func TestBreakIsHiddenUntilTheCut(t *testing.T) {
 }
 
 // TestStreamGoodbye: a connection that QEMU gives up does not end the stream, whatever the other
-// node does before QEMU's close is seen.
+// host does before QEMU's close is seen.
 func TestStreamGoodbye(t *testing.T) {
 	flags := be(uint32(3))
 	for _, c := range []struct {
@@ -310,7 +310,7 @@ func TestRefusalOfReadOnly(t *testing.T) {
 	}
 }
 
-// TestStreamUnanswered: it is known which request the other node owes an answer, whatever else is
+// TestStreamUnanswered: it is known which request the other host owes an answer, whatever else is
 // answered meanwhile.
 func TestStreamUnanswered(t *testing.T) {
 	greet := func(c net.Conn) { // as QEMU's server and client do, without what does not count

@@ -13,54 +13,54 @@ import (
 // Progress of a synchronisation.
 type Progress struct {
 	Disk        int   // index of the disk
-	Done, Total int64 // bytes of it; Total grows while the guest writes
+	Done, Total int64 // bytes of that disk; Total grows while the VM writes
 	Changed     bool  // only what has changed is copied
-	Compared    bool  // nothing is copied yet: it is being found out what differs
+	Compared    bool  // nothing is copied yet, because the images are being compared
 }
 
 // Copied is what a synchronisation has copied.
 type Copied struct {
-	Changed  bool  // of each disk only what was written since the images were equal, or differed
-	Compared bool  // it was found out what differs
-	Read     int64 // bytes that were read here for that
+	Changed  bool  // only what was written since the images were equal, or what differed, was copied
+	Compared bool  // the images were compared
+	Read     int64 // bytes that this host has read for the comparison
 	Partly   bool  // only the [Changes] were compared
 	// Whole says why the images could not be compared, and were copied whole.
 	Whole error
 }
 
-// Sync says how to bring the other node's images up to date.
+// Sync says how to bring the other host's images up to date.
 type Sync struct {
-	// Sock is the unix socket of the stream to the other node's NBD server.
+	// Sock is the unix socket of the stream to the other host's NBD server.
 	Sock string
 	// Session names the bitmaps that record what is written from the end of the copy on. It is
 	// unique, of letters, digits, "-" and "_".
 	Session string
-	// Since is the session since which the bitmaps here know what the other node's images lack; ""
+	// Since is the session since which the bitmaps here know what the other host's images lack; ""
 	// copies everything, or what differs. See [Layout.Knows].
 	Since string
 	// Compare, if set, lets only what differs be copied where Since is "".
 	Compare *Compare
 	// Changes, if set, limits the comparison to where the images may differ.
 	Changes *Changes
-	// Given is the session by which the guest came to this node, if the other images were equal to
+	// Given is the session by which the VM came to this host, if the other images were equal to
 	// those here then, and have not been written by others since. Start returns a [*DamageError] if
 	// more differs than what was written here.
 	Given string
 	// Crosscheck, if set, has to pass before anything is copied. It needs Compare, and neither
 	// Since nor Changes.
 	Crosscheck *activitylog.Crosscheck
-	// Attach, if set, is called before the first of the other node's images takes part in every
+	// Attach, if set, is called before the first of the other host's images takes part in every
 	// write.
 	Attach func()
-	// WriteOut, if set, returns when the disks of both nodes have what was written so far. It is
-	// called before a job ends, because the guest waits for the flushes with which QEMU ends one.
+	// WriteOut, if set, returns when the disks of both hosts have what was written so far. It is
+	// called before a job ends, because the VM waits for the flushes with which QEMU ends one.
 	WriteOut func()
-	// Progress, if set, is told from time to time. It must not block.
+	// Progress, if set, is called from time to time. It must not block.
 	Progress func(Progress)
 
-	all  map[int]bool // disks of which everything is copied, for nearly all differs
+	all  map[int]bool // disks that are copied whole, because nearly everything differs
 	load guestLoad
-	read int64 // bytes, by the comparison
+	read int64 // bytes that the comparison has read
 }
 
 func (s *Sync) tell(p Progress) {
@@ -84,21 +84,21 @@ func (s *Sync) since(i int) string {
 	return s.Since
 }
 
-// Start copies the replicated disks of a running guest to the other node's images and makes these
-// take every write. When it returns, the images are equal, and stay so until [Layout.Leave] or a
-// fault that QEMU reports (see [FaultOf]); COLO may be started, now or later.
+// Start copies the replicated disks of a running VM to the other host's images and makes these take
+// every write. When it returns, the images are equal, and stay so until [Layout.Leave] or a fault
+// that QEMU reports (see [FaultOf]); COLO may be started, now or later.
 //
-// The other node's image is below the quorum (see replica.go) without QEMU's replication driver
+// The other host's image is below the quorum (see replica.go) without QEMU's replication driver
 // before it, which would do nothing on this side but hide errors: it reports a failed write to
 // nobody (QEMU 7.2 to 11.1, block/replication.c, replication_return_value), and a takeover would
-// find the image without it.
+// find the image without that write.
 //
-// After an error the guest runs on alone; call [Layout.Leave] after the stream was cut.
+// After an error the VM keeps running unprotected; call [Layout.Leave] after the stream was cut.
 func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 	if !l.Replicates() {
 		return Copied{}, nil
 	}
-	// What an earlier attempt or session left.
+	// Remove what an earlier attempt or session has left.
 	if err := l.Leave(ctx, q); err != nil {
 		return Copied{}, err
 	}
@@ -136,7 +136,7 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 	return done, nil
 }
 
-// copy brings the other images up to date, and has them follow.
+// copy brings the other images up to date, and makes them take every write.
 func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 	for _, i := range l.replicated() {
 		if err := l.startCopy(ctx, q, s, i); err != nil {
@@ -162,8 +162,9 @@ func (l *Layout) copy(ctx context.Context, q QMP, s *Sync) error {
 			return fmt.Errorf("replicate disk %d: %w", i, err)
 		}
 	}
-	// Both ways at once do no harm: the mirror writes what the quorum has just written. Now one is
-	// enough. A mirror that failed meanwhile may have missed a write of the time before.
+	// The mirror and the quorum at once do no harm: the mirror writes what the quorum has just
+	// written. From here on the quorum is enough. A mirror that failed meanwhile may have missed a
+	// write of the time before.
 	for _, i := range l.replicated() {
 		if err := l.replaceMirror(ctx, q, i); err != nil {
 			return fmt.Errorf("copy disk %d: %w", i, err)
@@ -183,7 +184,7 @@ func (l *Layout) startCopy(ctx context.Context, q QMP, s *Sync, i int) error {
 	if s.since(i) != "" {
 		what = "none" // new writes only; copyChanges does the rest
 	}
-	// QEMU mirrors only what no other node is on.
+	// QEMU mirrors only what no other block node is on.
 	ns, err := nodes(ctx, q)
 	if err != nil {
 		return err
@@ -194,8 +195,8 @@ func (l *Layout) startCopy(ctx context.Context, q QMP, s *Sync, i int) error {
 	}, nil)
 }
 
-// reach adds the other node's image as the target of a copy: without the detour that zeros take
-// later, see offer, if it offers that.
+// reach adds the other host's image as the target of a copy. It prefers the export of the image
+// itself, without the detour that zeros take later (see offer), if the other host offers it.
 func (l *Layout) reach(ctx context.Context, q QMP, s *Sync, i int, node string) error {
 	add := func(export string) error {
 		target := remote(node, s.Sock, export)
@@ -213,14 +214,14 @@ func (l *Layout) reach(ctx context.Context, q QMP, s *Sync, i int, node string) 
 	return nil
 }
 
-// awaitEqual returns when all copies have caught up with the guest.
+// awaitEqual returns when all copies have caught up with the VM.
 func (l *Layout) awaitEqual(ctx context.Context, q QMP, s *Sync) error {
 	for _, i := range l.replicated() {
 		if err := l.await(ctx, q, s, i, jobCopy(i), "ready"); err != nil {
 			return err
 		}
 	}
-	// A copy that was ready first may have failed while another one was waited for.
+	// A copy that was ready first may have failed while another copy was waited for.
 	for _, i := range l.replicated() {
 		if err := l.await(ctx, q, s, i, jobCopy(i), "ready"); err != nil {
 			return err

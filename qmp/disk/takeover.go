@@ -15,25 +15,25 @@ import (
 
 // A secondary's overlays are never flushed, so after a power cut only its images count. They hold
 // all that the primary has flushed. At a takeover QEMU commits the overlays into the images while
-// the guest runs, and the images alone are then a mixture. So a takeover has this order:
+// the VM runs, and the images alone are then a mixture. So a takeover has this order:
 //
-//  1. The overlays are written to the disk, while the guest's further writes are held.
+//  1. The overlays are written to the disk, while the VM's further writes are held.
 //  2. The ledger says so. From here on, the overlays count after a power cut.
-//  3. The guest's output is released, and QEMU begins the commit.
-//  4. QEMU flushes an image, moves the guest to it, and closes its active overlay. That leaves a
-//     mark in the overlay, which no longer counts. Each disk gets there in its own time.
+//  3. The VM's output is released, and QEMU begins the commit.
+//  4. QEMU flushes an image, moves the VM to it, and closes its active overlay. That leaves a mark
+//     in the overlay, which no longer counts. Each disk gets there in its own time.
 
-// ErrUnsynced says that the guest may take over, but that a power cut before the end of the commit
+// ErrUnsynced says that the VM may take over, but that a power cut before the end of the commit
 // would leave disks that colod does not start from.
 var ErrUnsynced = errors.New("the overlays cannot be written to the disk")
 
 // closeMark is a persistent bitmap that records nothing. QEMU stores it when it closes the overlay
-// (qcow2_inactivate), and not before. The overlay's dirty bit cannot serve: it is clear in one that
-// the guest has not written, while the hidden overlay has yet to be committed.
+// (qcow2_inactivate), and not before. The overlay's dirty bit cannot serve: it is clear in an
+// active overlay that the VM has not written, while the hidden overlay has yet to be committed.
 const closeMark = "colod-closed"
 
 // Promote makes a secondary's disks survive a power cut. It follows [Layout.StopExport], and must
-// return before the guest's output is released or COLO is left. After an error other than
+// return before the VM's output is released or COLO is left. After an error other than
 // [ErrUnsynced] it has to be called again. ctx should have no deadline, because the time depends on
 // the disk. The monitor then limits each command.
 func (l *Layout) Promote(ctx context.Context, q QMP) error {
@@ -41,7 +41,7 @@ func (l *Layout) Promote(ctx context.Context, q QMP) error {
 	if err != nil && !errors.Is(err, ErrUnsynced) {
 		return err
 	}
-	// Also the limit of an earlier colod. A QEMU that refuses has none.
+	// This also lifts a limit that an earlier colod has set. A QEMU that refuses has no limit.
 	if failed := l.limitWrites(ctx, q, noLimit); failed != nil && !isRefusal(failed) {
 		return failed
 	}
@@ -53,7 +53,7 @@ func (l *Layout) saveOverlays(ctx context.Context, q QMP) error {
 		return nil
 	}
 	l.isRecommitSlow.Store(false)
-	// No client hears the guest until the sync ends, so it must not add to the overlays.
+	// No client gets the VM's output until the sync ends, so the VM must not add to the overlays.
 	if err := l.HoldWrites(ctx, q, true); err != nil && !isRefusal(err) {
 		return err
 	}
@@ -81,7 +81,7 @@ func (l *Layout) syncOverlays(ctx context.Context, q QMP) error {
 			errs = append(errs, err)
 		}
 		// QEMU has the overlays' tables in its own memory. It still skips the file's flush here, so
-		// the guest does not wait.
+		// the VM does not wait.
 		errs = append(errs, flushNode(ctx, q, nodeHidden(i)), flushNode(ctx, q, nodeActive(i)))
 		files = append(files, l.hidden(i), l.active(i))
 	}
@@ -122,7 +122,7 @@ func (l *Layout) Quitting() error {
 	})
 }
 
-// FinishTakeover commits what the VM that took over here has left in its overlays, and reports
+// FinishTakeover commits what the QEMU that took over here has left in its overlays, and reports
 // whether there was any. It may be interrupted and called again. The overlays of images that were
 // replaced since belong to other data, and are only kept.
 func (l *Layout) FinishTakeover(ctx context.Context, replaced []bool) (repaired bool, err error) {
@@ -171,7 +171,7 @@ func (l *Layout) commitOverlays(ctx context.Context, i int) error {
 	return atomicfile.SyncFiles(image)
 }
 
-// isPending reports whether the guest still used a disk's overlays when its VM ended. If not, the
+// isPending reports whether the VM still used a disk's overlays when its QEMU ended. If not, the
 // image has newer data than they have.
 func (l *Layout) isPending(g Ledger, i int) (bool, error) {
 	switch {

@@ -8,11 +8,11 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// NoteUnchecked notes that the guest starts from images that may have changed while no VM had them.
-// The note lasts until another node has a whole copy, or [Layout.NoteChecked].
+// NoteUnchecked notes that the VM starts from images that may have changed while no QEMU had them
+// open. The note lasts until another host has a complete copy, or [Layout.NoteChecked].
 func (l *Layout) NoteUnchecked() error { return l.update(true, func(g *Ledger) { g.Unchecked = true }) }
 
-// NoteChecked notes that an operator takes the images here for good ones.
+// NoteChecked notes that an operator accepts this host's images as good.
 func (l *Layout) NoteChecked() error { return l.update(true, func(g *Ledger) { g.Unchecked = false }) }
 
 // Unchecked reports whether [Layout.NoteUnchecked] holds.
@@ -43,7 +43,7 @@ func (d *Disk) Headless() bool {
 	return string(magic[:]) != qcow2Magic
 }
 
-// cloneFormer begins the new image as a clone of the one that was set aside, so that only what
+// cloneFormer begins the new image as a clone of the image that was set aside, so that only what
 // differs is copied. Where the file system cannot share blocks, it does nothing.
 func (d *Disk) cloneFormer() error {
 	path := d.place()

@@ -12,33 +12,33 @@ import (
 	"colod/qmp/nbd"
 )
 
-// While a guest is protected, both images take every write, so they are equal but for writes under
-// way. A verification compares all of it once, slowly. What differs then is compared again and
-// again, a moment at a time. A bitmap of QEMU's records the guest's writes of that moment: a block
+// While a VM is protected, both images take every write, so they are equal except for writes under
+// way. A verification compares the whole images once, slowly. What differs then is compared again
+// and again, a moment at a time. A bitmap of QEMU's records the VM's writes of that moment: a block
 // that differs and was not written is damaged.
 
-// Verify says how to find out whether the other node's images hold what those here do.
+// Verify says how to find out whether the other host's images hold what those here do.
 type Verify struct {
-	// Dial makes a connection to [Layout.AnswerDigests] on the other node.
+	// Dial makes a connection to [Layout.AnswerDigests] on the other host.
 	Dial func(context.Context) (io.ReadWriteCloser, error)
-	// Secret is known to the two nodes only.
+	// Secret is known to the two hosts only.
 	Secret [sha256.Size]byte
 	// Server is the unix socket of QEMU's NBD server here.
 	Server string
-	// Do has QEMU do something that takes a moment, while nobody else changes its block graph.
+	// Do runs a short step on QEMU's monitor, while nobody else changes its block graph.
 	Do func(context.Context, func(context.Context, QMP) error) error
 	// AwaitWrites is [Stream.AwaitWrites] of the session's stream.
 	AwaitWrites func(context.Context) error
-	// Rate is how many bytes are read in a second on each node; 0: as many as there are.
+	// Rate is how many bytes are read in a second on each host; 0: no limit.
 	Rate int64
 	// GiveWay, if set, is asked before each read. While it returns true, Rate is divided by
 	// giveWayFactor.
 	GiveWay func() bool
-	// Progress, if set, is told from time to time. It must not block.
+	// Progress, if set, is called from time to time. It must not block.
 	Progress func(Progress)
 }
 
-// Part is one of a disk.
+// Part is a range of one disk.
 type Part struct {
 	Disk int
 	nbd.Range
@@ -47,8 +47,8 @@ type Part struct {
 // Verified is what a verification has found.
 type Verified struct {
 	Compared int64  // bytes
-	Differs  []Part // the first ones, in whole blocks
-	Bytes    int64  // that differ, in whole blocks
+	Differs  []Part // the first parts that differ, in whole blocks
+	Bytes    int64  // bytes that differ, in whole blocks
 	Busy     int64  // bytes that differed whenever they were looked at, and were being written each time
 	Unread   int64  // bytes that cannot be read here
 	Partly   bool   // a disk differs in so many places that the rest of it was not compared
@@ -64,21 +64,21 @@ func (v *Verified) add(disk int, damaged []nbd.Range) {
 
 // The bounds of a verification.
 const (
-	quietRead   = 2 * blockSize // is read at a time: QEMU's answer fits into the socket, so that no checkpoint waits for whoever reads it
+	quietRead   = 2 * blockSize // bytes per read; QEMU's answer fits into the socket, so that no checkpoint waits for the reader
 	mostParts   = 64            // in [Verified.Differs]
 	mostSuspect = 1 << 16       // places in which a disk may differ before the rest of it is left out
-	lookAgain   = 20            // times
+	lookAgain   = 20            // how often a suspect part is compared again
 
 	giveWayFactor = 8
 )
 
-// writtenBitmap is that of a disk which records what the guest writes during a moment of a
+// writtenBitmap is the name of a disk's bitmap that records what the VM writes during a moment of a
 // verification.
 const writtenBitmap = "colod-written"
 
-// Verify compares the replicated disks of a guest with the other node's images, while
-// [Layout.Start] has both take every write. Nothing is written to either. What it leaves in QEMU if
-// it is broken off, [Layout.Leave] takes out.
+// Verify compares the replicated disks of a VM with the other host's images, while [Layout.Start]
+// has both take every write. Nothing is written to either. If it is interrupted, [Layout.Leave]
+// removes what it leaves in QEMU.
 func (l *Layout) Verify(ctx context.Context, v Verify) (done Verified, err error) {
 	for _, i := range l.replicated() {
 		if err := l.verifyDisk(ctx, &v, i, &done); err != nil {
@@ -102,12 +102,12 @@ func (l *Layout) verifyDisk(ctx context.Context, v *Verify, i int, done *Verifie
 	return err
 }
 
-// look compares the parts of a disk, or all of it if there are none. It returns what has to be
+// look compares the parts of a disk, or the whole disk if parts is nil. It returns what has to be
 // looked at again, and what is damaged.
 func (l *Layout) look(ctx context.Context, v *Verify, i int, parts []nbd.Range, done *Verified) (again, damaged []nbd.Range, err error) {
 	var lent string
 	err = v.Do(ctx, func(ctx context.Context, q QMP) error {
-		if err := l.EndVerify(ctx, q); err != nil { // of one that was broken off
+		if err := l.EndVerify(ctx, q); err != nil { // removes what an interrupted verification has left
 			return err
 		}
 		if parts != nil {
@@ -146,7 +146,7 @@ func (l *Layout) look(ctx context.Context, v *Verify, i int, parts []nbd.Range, 
 	return again, damaged, nil
 }
 
-// EndVerify takes out what a verification needed. Nothing there is no error.
+// EndVerify removes the exports and bitmaps of a verification. It is no error if there are none.
 func (l *Layout) EndVerify(ctx context.Context, q QMP) error {
 	ns, err := nodes(ctx, q)
 	if err != nil {
@@ -155,8 +155,8 @@ func (l *Layout) EndVerify(ctx context.Context, q QMP) error {
 	return l.endCompare(ctx, q, ns)
 }
 
-// compareParts returns what differs, in order. Where data are is looked up on both nodes after the
-// bitmap has begun.
+// compareParts returns what differs, in order. Both hosts look up where their images have data
+// after the bitmap has begun.
 func (l *Layout) compareParts(ctx context.Context, v *Verify, i int, lent string, parts []nbd.Range, done *Verified) (differs []nbd.Range, err error) {
 	mine, err := newImage(l.size(i), func() (source, error) { return dial(ctx, v.Server, lent) })
 	if err != nil {
@@ -234,7 +234,8 @@ func readBitmap(ctx context.Context, do func(context.Context, func(context.Conte
 	return all, c.Data(func(r nbd.Range) { all = join(all, r) })
 }
 
-// inOrder has the parts of a disk come in their order: what has data here a little at a time.
+// inOrder returns a function that yields the parts of a disk in their order. Where this host has
+// data, it yields quietRead bytes at a time.
 func (m *image) inOrder(parts []nbd.Range) func() (nbd.Range, bool) {
 	parts = slices.Clone(parts)
 	return func() (part nbd.Range, ok bool) {
@@ -257,7 +258,8 @@ func (m *image) inOrder(parts []nbd.Range) func() (nbd.Range, bool) {
 	}
 }
 
-// pacer returns what waits before so many bytes are read. What was left unused is not saved up.
+// pacer returns a function that waits before n bytes are read, so that the reads keep to rate. Time
+// that was left unused is not saved up.
 func pacer(ctx context.Context, rate int64, giveWay func() bool) func(int) error {
 	var next time.Time
 	return func(n int) error {
@@ -277,7 +279,7 @@ func pacer(ctx context.Context, rate int64, giveWay func() bool) func(int) error
 	}
 }
 
-// join adds a part that is behind all others, which it may touch.
+// join appends a range that lies after all others, and merges it with the last one if they touch.
 func join(all []nbd.Range, r nbd.Range) []nbd.Range {
 	if n := len(all); n > 0 && all[n-1].Off+all[n-1].Len == r.Off {
 		all[n-1].Len += r.Len
@@ -286,8 +288,8 @@ func join(all []nbd.Range, r nbd.Range) []nbd.Range {
 	return append(all, r)
 }
 
-// divide tells what of the parts in all is also in some from what is not. All are in order, and in
-// whole blocks.
+// divide splits the ranges of all into what is also in some, and what is not. Both lists are in
+// order, and in whole blocks.
 func divide(all, some []nbd.Range) (in, out []nbd.Range) {
 	for _, r := range all {
 		for r.Len > 0 {

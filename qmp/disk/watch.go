@@ -8,16 +8,16 @@ import (
 
 // replies follows what an NBD server sends (NBD protocol, docs/proto.md of the NetworkBlockDevice
 // project, and QEMU's nbd/server.c) far enough to see which requests it refuses. The secondary's
-// node reads it: an image that lacks a write must not be promoted, and the primary, which learns it
-// from the same answer, may be gone a moment later. It never delays or changes a byte. What it does
-// not understand ends its watching, not the stream.
+// host watches that: an image that lacks a write must not be promoted, and the primary, which
+// learns it from the same answer, may be gone a moment later. replies never delays or changes a
+// byte. What it does not understand ends its watching, not the stream.
 type replies struct {
 	stage replyStage
 	buf   []byte // of the header being collected
 	skip  uint64 // bytes of payload that do not count
 	code  []byte // collected error of a structured reply
 
-	answered func(cookie uint64, isGood bool) // is told of each request that has its whole answer; nil: nobody is
+	answered func(cookie uint64, isGood bool) // called for each request that has its whole answer; may be nil
 }
 
 type replyStage uint8
@@ -132,7 +132,7 @@ func (r *replies) header() error {
 			r.stage = replyData
 		}
 	default:
-		if len(h) == 4 { // the magic alone: more is wanted if it is known
+		if len(h) == 4 { // only the magic so far; if it is known, the rest of the header follows
 			if r.want() == 4 {
 				r.stage = replyUnknown
 			}
@@ -146,7 +146,7 @@ func (r *replies) header() error {
 			code := binary.BigEndian.Uint32(h[4:])
 			r.end(h, code == 0)
 			r.buf = r.buf[:0]
-			return refusal(code) // one of a read has a payload only where chunks are not agreed on; QEMU agrees
+			return refusal(code) // a simple reply to a read has a payload only if chunks were not negotiated, and QEMU negotiates them
 		case nbdStructured:
 			r.skip = uint64(binary.BigEndian.Uint32(h[16:]))
 			r.chunk(h)
@@ -180,8 +180,8 @@ func (r *replies) chunk(h []byte) {
 	}
 }
 
-// refusal is the error of a reply; its numbers are those of Linux. That something cannot be done in
-// a fast way is no failure: it is asked for again in another.
+// refusal is the error of a reply; its numbers are those of Linux. ENOTSUP is no failure: it
+// refuses only a fast way, and QEMU asks again in another way.
 func refusal(code uint32) error {
 	if code == 0 || syscall.Errno(code) == syscall.ENOTSUP {
 		return nil

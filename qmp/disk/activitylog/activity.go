@@ -1,5 +1,5 @@
-// Package activitylog keeps an activity log: a file that names the regions of a guest's disks that
-// are being written, and that is synced before a write may begin.
+// Package activitylog keeps an activity log: a file that names the regions of a VM's disks that are
+// being written, and that is synced before a write may begin.
 //
 // The file has one bit for each region, in sectors with a checksum each. It is changed in place. A
 // change sets bits that nobody relies on yet, or clears bits that nobody needs any more, so any mix
@@ -74,9 +74,9 @@ type Log struct {
 
 	mu      sync.Mutex
 	current bitset           // written since the last Rotate
-	retired bitset           // written before it
+	retired bitset           // written before the last Rotate
 	durable bitset           // known to be in the file
-	unsaved map[int]struct{} // sectors
+	unsaved map[int]struct{} // the numbers of the sectors that are still to be written
 	growth  growth
 	// openable has the runs of current and durable regions in which a write was reported, by their
 	// first bits. It is emptied with current.
@@ -157,7 +157,8 @@ type Openable struct {
 	nbd.Range
 }
 
-// noteOpenable notes the logged regions around one, as far as they are in its zone or the next.
+// noteOpenable notes the logged regions around the region at, as far as they are in its zone or the
+// next.
 func (l *Log) noteOpenable(disk, at int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -249,7 +250,7 @@ func (l *Log) save() error {
 	return nil
 }
 
-// Rotate retires what was marked up to now. It stays in the file until DropRetired.
+// Rotate retires what was marked up to now. Those regions stay in the file until DropRetired.
 func (l *Log) Rotate() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -276,7 +277,7 @@ func (l *Log) DropRetired() error {
 	return l.save()
 }
 
-// Size is that of all regions in the log, in bytes.
+// Size is the size of all regions in the log, in bytes.
 func (l *Log) Size() (size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

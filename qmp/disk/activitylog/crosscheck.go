@@ -1,7 +1,8 @@
 package activitylog
 
 // This file describes the comparison that proves by their content that images may be overwritten.
-// The host that has them sets the terms, and the source of the copy carries it out.
+// The host that has the images sets the terms, and the source of the copy carries the comparison
+// out.
 
 // Excuse says where an image may differ from its source.
 type Excuse string
@@ -11,7 +12,7 @@ const (
 	Nowhere Excuse = "nowhere"
 	// Written is what the source's QEMU has written since its last session or its start.
 	Written Excuse = "written"
-	// Logged is that too, and the regions in the activity log of that session.
+	// Logged is what Written is, and also the regions in the activity log of that session.
 	Logged Excuse = "logged"
 )
 
@@ -21,7 +22,7 @@ type Terms map[int]Excuse
 // Crosscheck is the source's task.
 type Crosscheck struct {
 	Terms Terms
-	// Logs are the activity logs of both hosts. One of another session excuses nothing.
+	// Logs are the activity logs of both hosts. A log of another session excuses nothing.
 	Logs [][]byte
 	// Passed is called before the first write to the other host's images.
 	Passed func() error

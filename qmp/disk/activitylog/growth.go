@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A region that is not in the log costs a write a sync, and one that is costs the next resync a
-// read. This file decides what is logged beyond a write.
+// A region that is not in the log costs a write a sync, and a region that is in the log costs the
+// next resync a read. This file decides what is logged beyond a write.
 
 const (
 	// MostData is how much data the log names before it has to forget, in bytes. A resync reads
@@ -26,14 +26,14 @@ const (
 
 // growth is what the decisions need. Log.mu guards it.
 type growth struct {
-	regions int   // in current
+	regions int   // the number of regions in current
 	data    int64 // bytes of the disks that are not holes
 
-	waits  float64 // for a sync, less usualWaits for each second
+	waits  float64 // recent waits for a sync, less usualWaits for each second
 	waited time.Time
 }
 
-// SetData tells how many bytes of the disks are not holes. A resync reads no more than that.
+// SetData sets how many bytes of the disks are not holes. A resync reads no more than that.
 func (l *Log) SetData(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,9 +70,9 @@ func (l *Log) chooseExtent(disk, from, to int) (begin, end int) {
 	if l.growth.countWaits(time.Now()) < burstWaits {
 		return from, end
 	}
-	// The smallest aligned extent that has this write and the others of its zone. So a place that
-	// is written alone stays small, and a table that is written everywhere is logged after a few
-	// writes.
+	// The smallest aligned extent that has this write and the other writes of its zone. So a place
+	// that is written alone stays small, and a table that is written everywhere is logged after a
+	// few writes.
 	low, high := l.findZone(disk, from)
 	apart := 0
 	for i := low; i < high; i++ {

@@ -18,7 +18,7 @@ type watchedConn struct {
 	writing   int64              // the part of them that the write-out under way covers
 	next      int64              // offset behind the last write
 	blocks    map[int64]struct{} // written since the last checkpoint
-	tables    map[int64]struct{} // of those blocks
+	tables    map[int64]struct{} // the overlay's tables that lead to those blocks
 }
 
 func (m *Meter) watch(conn net.Conn) *watchedConn {

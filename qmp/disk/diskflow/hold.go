@@ -10,8 +10,8 @@ import (
 // When QEMU stops a VM, it completes every request that the VM has queued. Linux queues hundreds of
 // MiB, which take seconds on the network. Slowing the requests does not help, because the VM then
 // queues the next. So colod holds back their completions: the writes reach both images, and the VM
-// runs but queues no more. They wait in a throttle behind the images, which QEMU opens when it
-// stops the VM.
+// runs but queues no more. The completions wait in a throttle behind the images, which QEMU opens
+// when it stops the VM.
 
 // HoldGroup is QEMU's throttle group that holds the completions of a primary's writes.
 const HoldGroup = "colod-hold"
@@ -31,7 +31,7 @@ type QMP interface {
 	Run(ctx context.Context, command string, args, result any) error
 }
 
-// AddHold makes the group, or opens the one that is there.
+// AddHold makes the throttle group, or ends the hold of an existing one.
 func AddHold(ctx context.Context, q QMP) error {
 	if ReleaseCompletions(ctx, q) == nil {
 		return nil

@@ -19,7 +19,7 @@ const (
 	// blockSize is what the hidden overlay takes for a write of any length. For the disk it stands
 	// for a seek.
 	blockSize = 64 << 10
-	// The active overlay takes one more block for each table, which leads to so many blocks.
+	// The active overlay takes one more block for each table, which leads to this many blocks.
 	tableBlocks = blockSize / 16
 
 	// The window is what may be waiting for the disk, in bytes. With less than leastWindow, the
@@ -28,8 +28,8 @@ const (
 	// Writing the window out takes this part of the longest pause. The two hosts do it one after
 	// the other.
 	windowPart = 5
-	// A write waits for the disk no longer than mostStall. The other host takes 8 s for a failed
-	// disk.
+	// A write waits for the disk no longer than mostStall. The other host treats a wait of 8 s as a
+	// failed disk.
 	mostStall = 3 * time.Second
 
 	// Emptying both overlays takes up to a millisecond for each 2 MiB that were written, on ext4.
@@ -48,12 +48,14 @@ type Options struct {
 	IsPauseLong func() bool
 	// WriteOut returns when what was written to the images here is on the disk.
 	WriteOut func()
-	// Due, if set, asks for a checkpoint. It is called once between two, and must not block.
+	// Due, if set, asks for a checkpoint. It is called once between two checkpoints, and must not
+	// block.
 	Due func()
 }
 
-// Meter is that of a session on one host. It counts nothing before Start, so that it does not slow
-// the first copy. Its zero value is ready, and its methods may be called concurrently.
+// Meter counts the disk writes of a session on one host. It counts nothing before Start, so that it
+// does not slow the first copy. Its zero value is ready, and its methods may be called
+// concurrently.
 type Meter struct {
 	mu      sync.Mutex
 	opts    *Options // nil before Start and after Stop
@@ -111,7 +113,7 @@ func (m *Meter) writeOutIfDue() {
 	}()
 }
 
-// sizeWindow returns the window after so many bytes were written out. It shrinks at once, and grows
+// sizeWindow returns the window after a write-out of the given bytes. It shrinks at once, and grows
 // slowly.
 func sizeWindow(window, bytes int64, took, maxPause time.Duration) int64 {
 	if maxPause == 0 {
@@ -154,7 +156,7 @@ func (m *Meter) awaitRoom() {
 	}
 }
 
-// countRequest takes one of a connection.
+// countRequest counts one request of a connection.
 func (m *Meter) countRequest(c *watchedConn, r nbd.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -130,8 +130,8 @@ func TestOverlaysAskForACheckpoint(t *testing.T) {
 	})
 }
 
-// TestLongPausesStayRare: a VM that sends its whole heap in each checkpoint gets one for its disks
-// only where it would without a bound.
+// TestLongPausesStayRare: a VM that sends its whole heap in each checkpoint gets a checkpoint for
+// its disks only where it would without a bound.
 func TestLongPausesStayRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, conn, due := startMeter(t, &slowDisk{rate: 1000 * mib}, 100*time.Millisecond)
