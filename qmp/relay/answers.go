@@ -11,10 +11,10 @@ import (
 	"colod/qmp/relay/differ"
 )
 
-// The answer to a round travels on the back channel, between QEMU's own messages. It has the form
-// of a return path message, with a type that QEMU does not have. The primary's relay takes it out
-// again. An empty answer confirms a mark. Only a relay that asks for interim answers gets their
-// type.
+// The answer to a round of digests (rounds.go) travels on the back channel, between QEMU's own
+// messages. It has the form of a return path message, with a type that QEMU does not have. The
+// primary's relay takes it out again. An empty answer confirms a mark. Only a relay that asks for
+// interim answers gets their type.
 const (
 	answerType  = 0xc01d
 	interimType = 0xc01e
@@ -38,8 +38,8 @@ type answerWriter struct {
 	replied chan struct{} // is closed in place of passing on QEMU's next reply; nil: it is passed on
 }
 
-// dropReply keeps QEMU's next reply from the primary, whose relay has given one. The result is
-// closed when it has come.
+// dropReply keeps QEMU's next reply from the primary, whose relay has given that reply itself. The
+// channel is closed when QEMU's reply has come.
 func (w *answerWriter) dropReply() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,7 +86,7 @@ func (w *answerWriter) writeAnswer(answer differ.Answer) error {
 type answerReader struct {
 	from      *bufio.Reader
 	answers   chan<- differ.Answer
-	confirmed chan<- differ.Answer // takes the empty ones
+	confirmed chan<- differ.Answer // takes the empty answers, which confirm marks
 	left      int                  // bytes of a message of QEMU
 }
 

@@ -7,9 +7,9 @@ import (
 )
 
 // Memory that compresses well takes next to no room in socket buffers, but the secondary's QEMU
-// still has to write each page twice. The paused guest would wait for all of that at the end of the
-// first copy. So the primary's relay puts marks into the copy, and the other one confirms each when
-// its QEMU has taken the bytes before it.
+// still has to write each page twice. The paused VM would wait for all of that at the end of the
+// first copy. So the primary's relay puts marks into the copy, and the secondary's relay confirms
+// each mark when its QEMU has taken the bytes before it.
 const (
 	markEvery = 1 << 20 // bytes of QEMU's stream
 	// mostMarks may be unconfirmed. That keeps 10 Gbit/s busy with a round trip of up to 3 ms.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// load is what a guest changes between two checkpoints.
+// load is what a VM changes between two checkpoints.
 type load struct {
 	least, most float64 // MiB of pages
 	changed     float64 // part of their bytes

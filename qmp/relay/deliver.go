@@ -9,9 +9,12 @@ import (
 	"colod/qmp/relay/internal/zeros"
 )
 
+// This file writes the forward stream to the secondary's QEMU, through the translation for QEMU 11
+// and the filter of zeros.
+
 const pageSize = 4096
 
-// CopyMemory is the main memory of the secondary's VM.
+// CopyMemory is the main memory of the secondary.
 type CopyMemory interface {
 	differ.Gatherer
 	Name() string // as QEMU's stream has it

@@ -14,7 +14,7 @@ import (
 	"colod/qmp/relay/differ"
 )
 
-// encode moves the forward stream to the other node's relay as differences to what was sent before
+// encode moves the forward stream to the other host's relay as differences to what was sent before
 // (see package differ), or as it is while that makes checkpoints shorter.
 func (r *Relay) encode(to, from net.Conn) error {
 	if t, ok := to.(*tls.Conn); ok {
@@ -67,7 +67,7 @@ type sender struct {
 	rounds   rounds
 	backlog  backlog
 	choice   choice
-	seen     uint64 // transfers that the choice was told of
+	seen     uint64 // transfers that the choice has taken
 	buf      []byte
 	coded    []byte
 }
@@ -96,7 +96,7 @@ func (s *sender) chooseNext(bytes uint64, took time.Duration) {
 		s.choice.keepCoded(bytes, took)
 		return
 	}
-	wasWhole := s.choice.now.whole() // else their cost would never be measured again
+	wasWhole := s.choice.now.whole() // whole pages get one transfer first, else their cost would never be measured again
 	s.choice.done(bytes, took)
 	if wasWhole && s.rounds.isProbeDue(s.wire.Load()) { // whole pages have no rounds
 		s.choice.leaveSlowWhole()
@@ -159,7 +159,7 @@ func (s *sender) sendPiece(b []byte, plain bool) (err error) {
 	}
 	differ.AsIs(b, len(raw))
 	if s.choice.now == guarded {
-		s.e.Follow(raw) // so that it can go on in the middle
+		s.e.Follow(raw) // so that differences can take over in the middle
 	} else {
 		s.e.Lose()
 	}
@@ -218,7 +218,7 @@ func (s *sender) splice() error {
 }
 
 // decode moves the forward stream to QEMU: as it comes, or made whole again when the primary's
-// relay sends differences. That shows in its first bytes.
+// relay sends differences. The stream's first bytes show which.
 func (r *Relay) decode(to, from net.Conn) error {
 	var head [differ.HeaderLen]byte
 	have := 0
@@ -267,17 +267,17 @@ func (r *Relay) decode(to, from net.Conn) error {
 }
 
 // receiver is the secondary's end of a coded stream. It receives and decrypts. In a large
-// checkpoint, a second goroutine finds pages and decodes, and a third one verifies checksums and
-// writes to QEMU.
+// checkpoint, a second goroutine finds pages and decodes, and a third goroutine verifies checksums
+// and writes to QEMU.
 type receiver struct {
 	mover
 	decoding  *stage
 	decoder   *differ.Decoder // with finder and raw, it belongs to that stage
-	finder    *differ.Finder  // nil: it takes no offers
+	finder    *differ.Finder  // nil: this relay takes no offers
 	raw       []byte
 	head      [differ.BlockHead]byte
 	block     []byte
-	inRequest bool // of an early checkpoint
+	inRequest bool // the request of an early checkpoint is being passed on
 }
 
 // errLastBlock says that the stream has ended between two blocks.
@@ -332,11 +332,11 @@ func (r *receiver) decodeBlock(block []byte) (err error) {
 // drain waits until all blocks so far have been written to QEMU.
 func (r *receiver) drain() error { return cmp.Or(r.decoding.Drain(), r.delivering.Drain()) }
 
-// mover passes on what comes as it is in a coded stream.
+// mover passes on the blocks of a coded stream that hold bytes as they are.
 type mover struct {
 	*Relay
 	from       net.Conn
-	pipe       *pipe // nil: it is copied
+	pipe       *pipe // nil: the bytes are copied
 	delivering *stage
 	buf        []byte
 }
@@ -368,7 +368,7 @@ func (m *mover) move(n int) error {
 	return nil
 }
 
-// some moves at most so many bytes.
+// some moves the bytes that have arrived, and no more than most.
 func (m *mover) some(most int) (n int, err error) {
 	if m.pipe != nil { // spliced bytes must not overtake queued ones
 		if err := m.delivering.Drain(); err != nil {

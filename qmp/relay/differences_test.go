@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// memory is what QEMU sends of a guest with so many pages of noise, of each of which one byte
-// changes every time.
+// memory is what QEMU sends of a VM with so many pages of noise, of each of which one byte changes
+// every time.
 type memory struct {
 	mu    sync.Mutex
 	pages [][4096]byte

@@ -35,7 +35,7 @@ func newEarlyChain(t *testing.T, encrypt bool, how manner) (x *chain, asked <-ch
 	return x, numbers, admitted
 }
 
-// TestEarlyCheckpoint: the primary's QEMU gets one reply, without the other node. The secondary's
+// TestEarlyCheckpoint: the primary's QEMU gets one reply, without the other host. The secondary's
 // gets the request only when the data path allows it. Ordinary checkpoints in between are not
 // affected.
 func TestEarlyCheckpoint(t *testing.T) {
@@ -75,7 +75,7 @@ func TestEarlyCheckpoint(t *testing.T) {
 }
 
 // TestEarlyStateWaitsForTheReply: a secondary that has not stopped gets no byte of the state. So a
-// takeover at that moment can rely on its guest being its own. A cut frees both waits.
+// takeover at that moment can rely on its state being its own. A cut frees both waits.
 func TestEarlyStateWaitsForTheReply(t *testing.T) {
 	for _, admitted := range []bool{false, true} {
 		x, asked, admit := newEarlyChain(t, false, coded)

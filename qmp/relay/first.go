@@ -2,18 +2,18 @@ package relay
 
 import "time"
 
-// The first copy of a guest is sent in stretches: a short one as differences, which are compressed
+// The first copy of a VM is sent in stretches: a short stretch as differences, which are compressed
 // too, a short one as it is, and a long one in the way that was faster.
 const (
 	shortStretch = 64 << 20
 	longStretch  = 16 * shortStretch
 	// The stretch that is sent as it is ends early, once it has fallen behind the first stretch by
-	// 1/mostLossPart of that one's time. On a slow wire it does so within a few MiB.
+	// 1/mostLossPart of that stretch's time. On a slow wire it does so within a few MiB.
 	mostLossPart = 8
 )
 
-// firstCopy finds out how the guest's first copy gets ahead faster. On a slow wire that is by
-// compressing it, on a fast one by leaving it as it is. The zero value is ready to use. It has no
+// firstCopy finds out which way of sending the first copy is faster. On a slow wire that is by
+// compressing it, on a fast wire by leaving it as it is. The zero value is ready to use. It has no
 // clock.
 type firstCopy struct {
 	stretch int // 0 and 1: short ones, 2: the long one
@@ -21,11 +21,11 @@ type firstCopy struct {
 	begun   bool
 	base    uint64 // bytes when the stretch began
 	since   time.Duration
-	took    [2]time.Duration // by the short ones
+	took    [2]time.Duration // the time of each short stretch
 }
 
-// next is told how many bytes of the copy have been taken, and when. It returns whether the next
-// ones are sent as they are.
+// next gets how many bytes of the copy have been taken, and the time since its beginning. It
+// returns whether the next bytes are sent as they are.
 func (f *firstCopy) next(bytes uint64, now time.Duration) (whole bool) {
 	if !f.begun {
 		f.begun, f.base, f.since = true, bytes, now

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestFirstCopyTakesTheFasterWay: nearly all of a large guest goes in the way that is faster on its
+// TestFirstCopyTakesTheFasterWay: nearly all of a large VM goes in the way that is faster on its
 // wire, also when that changes.
 func TestFirstCopyTakesTheFasterWay(t *testing.T) {
 	const all = 40 << 10 // pieces of 1 MiB

@@ -10,6 +10,9 @@ import (
 	"colod/qmp/relay/runahead"
 )
 
+// This file is the relay's part in running ahead: it answers the primary's QEMU in place of the
+// secondary. See package runahead.
+
 // ownAnswers are what the primary's QEMU needs to resume. It reads them when it has written its
 // state.
 var ownAnswers = []byte{0, 0, 0, msgReceived, 0, 0, 0, msgLoaded}
@@ -19,7 +22,7 @@ var ownAnswers = []byte{0, 0, 0, msgReceived, 0, 0, 0, msgLoaded}
 func (r *Relay) widenQEMU(qemu net.Conn) {
 	lead := r.opt.Lead
 	if lead == nil {
-		_ = netconn.WidenPeer(qemu, 0) // without it all is the same, but slower
+		_ = netconn.WidenPeer(qemu, 0) // a failure only makes checkpoints slower
 	} else if err := netconn.WidenPeer(qemu, lead.Buffer); err != nil {
 		lead.OnSmallBuffer(err)
 	}
@@ -53,7 +56,7 @@ type answerFilter struct {
 	have int
 }
 
-// passOn writes the rest of b.
+// passOn writes b to QEMU, without the answers that QEMU has had already.
 func (f *answerFilter) passOn(to io.Writer, b []byte) (err error) {
 	for len(b) > 0 && f.lead.IsAhead() {
 		n := copy(f.word[f.have:], b)

@@ -9,6 +9,8 @@ import (
 	"colod/internal/sys/procstat"
 )
 
+// This file shrinks the relay's store of remembered pages while the host is short of memory.
+
 const (
 	pressureEvery = time.Second
 	// leastPages are remembered however short memory is: 1 MiB.
@@ -31,7 +33,7 @@ type room struct {
 	short     func() bool
 }
 
-// look returns the present bound, and whether it is another one than before.
+// look returns the present bound, and whether it has changed.
 func (r *room) look(now time.Time) (pages int, changed bool) {
 	if now.Sub(r.looked) < pressureEvery {
 		return r.now, false
@@ -50,8 +52,8 @@ func (r *room) look(now time.Time) (pages int, changed bool) {
 	return r.now, r.now != was
 }
 
-// MemoryIsShort asks this host's kernel. What it does not say is no pressure: not every kernel has
-// PSI.
+// MemoryIsShort reports whether this host is short of memory. A figure that the kernel lacks counts
+// as no pressure, because not every kernel has PSI.
 func MemoryIsShort() bool {
 	info, _ := os.ReadFile("/proc/meminfo")
 	stalls, _ := os.ReadFile("/proc/pressure/memory")

@@ -12,8 +12,8 @@ import (
 // Linux would let that grow to 4 MiB.
 const mostUnsent = 512 << 10
 
-// limitUnsent keeps the queue of a TCP connection short, so that QEMU does not take for sent what a
-// paused guest would still wait for.
+// limitUnsent keeps the queue of a TCP connection short, so that QEMU does not count bytes as sent
+// that a paused VM would still wait for.
 func limitUnsent(c net.Conn) {
 	if t, ok := netconn.Bottom(c).(*net.TCPConn); ok {
 		if raw, err := t.SyscallConn(); err == nil {
@@ -26,8 +26,8 @@ func limitUnsent(c net.Conn) {
 
 const (
 	// The secondary's QEMU may be slower than the network in the first copy. Linux would then queue
-	// up to 32 MiB for it, and the paused guest would wait for them at the end. So the window is
-	// only what keeps windowRate busy, in bytes per second, and at least leastWindow.
+	// up to 32 MiB for it, and the paused VM would wait for those bytes at the end. So the window
+	// is only what keeps windowRate busy, in bytes per second, and at least leastWindow.
 	leastWindow = 256 << 10
 	windowRate  = 1250e6
 	// checkpointWindow is the window afterwards.

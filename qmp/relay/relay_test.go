@@ -338,7 +338,7 @@ func TestSecondaryWithoutQEMU(t *testing.T) {
 }
 
 // TestCutCountsWhatWasSaid: what the secondary's QEMU said before the relay was cut is known
-// afterwards, read or not: a promotion decides by it which state the guest goes on from.
+// afterwards, read or not: a promotion decides by it which state the VM continues from.
 func TestCutCountsWhatWasSaid(t *testing.T) {
 	for range 100 {
 		x := newChain(t, false)
@@ -359,7 +359,7 @@ func TestCutCountsWhatWasSaid(t *testing.T) {
 	}
 }
 
-// TestCutWhileConnecting: a connection to the other node that is made just as the relay is cut is
+// TestCutWhileConnecting: a connection to the other host that is made just as the relay is cut is
 // closed too.
 func TestCutWhileConnecting(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -390,7 +390,7 @@ func TestCutWhileConnecting(t *testing.T) {
 
 // TestUnread: the secondary's relay knows whether QEMU has read all that it was given, also if that
 // fits into the socket's buffer. A QEMU that hangs would otherwise look like one that waits for the
-// other node.
+// other host.
 func TestUnread(t *testing.T) {
 	both(t, func(t *testing.T, encrypt bool) {
 		x := newChain(t, encrypt)

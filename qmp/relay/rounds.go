@@ -17,13 +17,14 @@ const (
 	directLeast = 128 << 10
 	directMost  = 2 << 20
 	// Checkpoints that lack pages are kept as small as directMost, so they would never have a round
-	// again. After probeEvery bytes on the wire, one therefore begins its round at directLeast.
+	// again. After probeEvery bytes on the wire, one checkpoint therefore begins its round at
+	// directLeast.
 	probeEvery = 8 << 20
-	// openingSize is what is read at a time before the guest's memory begins, if a round is to
-	// follow at once.
+	// openingSize is what is read at a time before the VM's memory begins, if a round is to follow
+	// at once.
 	openingSize = 16 << 10
-	// A round has found much if that is at least one of so many pages that it offered, and
-	// foundLeast.
+	// A round has found much if it has found at least one in foundPart of the offered pages, and at
+	// least foundLeast pages.
 	foundPart  = 4
 	foundLeast = 128
 	// roundPatience ends the offers of a round when QEMU writes nothing more. As a rule the parser
@@ -31,17 +32,16 @@ const (
 	roundPatience = 50 * time.Millisecond
 )
 
-// rounds sends digests in place of pages that the secondary's guest has already. See package
-// differ.
+// rounds sends digests in place of pages that the secondary has already. See package differ.
 type rounds struct {
 	offerer *differ.Offerer // nil: the relay has no Key or no Memory
 	overlap *differ.Rounds
-	direct  uint64 // bytes on the wire after which a checkpoint goes on in rounds
+	direct  uint64 // bytes on the wire after which a checkpoint continues in rounds
 	base    uint64 // bytes on the wire when the checkpoint began
-	probed  uint64 // the same at the last round that began early in its checkpoint
+	probed  uint64 // base at the last round that began early in its checkpoint
 }
 
-// isProbeDue reports whether a checkpoint that begins after so many bytes on the wire has to try
+// isProbeDue reports whether a checkpoint that begins when wire bytes have been sent has to try
 // digests.
 func (r *rounds) isProbeDue(wire uint64) bool { return r.offerer != nil && wire >= r.probed+probeEvery }
 
@@ -77,7 +77,7 @@ func (s *sender) isRoundDue() bool {
 	return due
 }
 
-// sendRound moves the stream up to the end of the guest's memory, or as much as a round holds.
+// sendRound moves the stream up to the end of the VM's memory, or as much as a round holds.
 func (s *sender) sendRound() error {
 	link := roundLink{sender: s}
 	err := s.rounds.overlap.Send(&link)
@@ -119,15 +119,14 @@ func (l *roundLink) Receive(wait bool) (answer differ.Answer, err error) {
 }
 
 func (l *roundLink) Report(o differ.Outcome) {
-	_ = l.from.SetReadDeadline(time.Time{}) // it has taken one before, or the next read fails too
+	_ = l.from.SetReadDeadline(time.Time{}) // the connection has accepted a deadline before; if this fails, the next read fails too
 	l.inRound.Store(false)
 	l.track.sawEqual(uint64(o.Saved) * pageSize)
 	l.rounds.judge(o.Offered, o.Found)
 	l.opt.Memory.ObserveRound(o.Offered, o.Saved)
 }
 
-// awaitAnswer waits for the other relay. QEMU's stream stands still meanwhile, as in a write that
-// blocks.
+// awaitAnswer waits for the other relay. QEMU's stream waits meanwhile, as in a write that blocks.
 func (s *sender) awaitAnswer(answers <-chan differ.Answer) (differ.Answer, error) {
 	s.writing.Add(1)
 	defer s.writing.Add(-1)

@@ -18,7 +18,7 @@ import (
 	"colod/qmp/relay/differ"
 )
 
-// twinMemory is the memory of a guest that has done the same work as the primary's.
+// twinMemory is the memory of a secondary that has done the same work as the primary.
 type twinMemory struct {
 	*memory
 	reading chan struct{} // if not nil, each read waits for it twice
@@ -55,7 +55,7 @@ func newRoundChain(t *testing.T, encrypt bool, m *memory, secondary Options) *ch
 }
 
 // TestEqualPagesBetweenTheRelays: QEMU gets every byte and every message, whatever the other relay
-// has and knows. The network carries only what the secondary's guest lacks.
+// has and knows. The network carries only what the secondary lacks.
 func TestEqualPagesBetweenTheRelays(t *testing.T) {
 	key := &differ.DigestKey{1}
 	both(t, func(t *testing.T, encrypt bool) {

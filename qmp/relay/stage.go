@@ -12,7 +12,7 @@ import (
 // goroutine.
 
 const (
-	// stageDepth is how many buffers a Stage holds, including the one that it works on.
+	// stageDepth is how many buffers a stage holds, including the one that it works on.
 	stageDepth = 4
 	// stageWorthFrom is the length, in bytes, from which a burst of the stream gains by being
 	// handed over.
@@ -28,8 +28,8 @@ type stage struct {
 	done        chan struct{}
 }
 
-// startStage returns a Stage that must be closed. After work has failed, it is not called again. If
-// that happens on the Stage's goroutine, onFailure is called there, to wake a caller that waits for
+// startStage returns a stage that must be closed. After work has failed, it is not called again. If
+// that happens on the stage's goroutine, onFailure is called there, to wake a caller that waits for
 // input.
 func startStage(work func([]byte) error, onFailure func(error)) *stage {
 	s := &stage{work: work, queue: make(chan []byte, stageDepth), free: make(chan []byte, stageDepth), done: make(chan struct{})}
@@ -68,7 +68,7 @@ func (s *stage) err() error {
 }
 
 // Pass has b worked on after all earlier buffers, and returns an empty buffer for the next bytes.
-// With handOver, b belongs to the Stage from now on, and Pass only waits while the Stage is full.
+// With handOver, b belongs to the stage from now on, and Pass only waits while the stage is full.
 func (s *stage) Pass(b []byte, handOver bool) (next []byte, err error) {
 	if !handOver {
 		if err := s.Drain(); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Magic begins a coded stream. QEMU's own begins with another byte. Behind it stands the number of
-// pages of the store, 32 bits.
+// Magic begins a coded stream. QEMU's own stream begins with another byte. Magic is followed by the
+// number of pages of the store, 32 bits.
 var Magic = []byte("\xc0colodD2")
 
 // HeaderLen is the length of what a stream begins with.
@@ -24,7 +24,7 @@ const HeaderLen = 12
 //
 // In a block of bytes as they are, the length has its highest bit set, the other two numbers are 0,
 // and the body is the bytes. The stores do not change, so that neither side has to look at them.
-// With the second highest bit set, the body is compressed (S2). The third one is unused.
+// With the second highest bit set, the body is compressed (S2). The third highest bit is unused.
 const (
 	BlockHead = 12
 	// MaxRaw is the most that a block stands for, and maxBody the most that its body needs.
@@ -35,9 +35,9 @@ const (
 	// leastPacked is the least body that is worth compressing.
 	leastPacked = 2 << 10
 
-	cmdPlain = 0 // n bytes follow; none: a varint follows, the number of an offer whose page was found
+	cmdPlain = 0 // n bytes follow; if n is 0, a varint follows: the number of an offer whose page was found
 	cmdPage  = 1 // what follows is like page n of the store, from its first byte on
-	cmdSame  = 2 // n bytes are those of that page; none: the store is empty from now on, but for that page
+	cmdSame  = 2 // n bytes are those of that page; if n is 0, the store is empty from now on, except for that page
 	cmdFresh = 3 // n bytes follow, which replace those of that page
 
 	// MaxPages bounds a store: 4 GiB.
@@ -53,7 +53,7 @@ func corruptf(format string, args ...any) error {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Header is how a stream with a store of so many pages begins.
+// Header returns the beginning of a stream whose store has the given number of pages.
 func Header(pages int) []byte {
 	return binary.BigEndian.AppendUint32(bytes.Clone(Magic), uint32(pages))
 }
@@ -62,25 +62,25 @@ func Header(pages int) []byte {
 type Encoder struct {
 	p     parser
 	dir   directory
-	most  int // pages that the store ever has
+	most  int // the most pages that the store may ever have
 	pages store
-	page  *[pageSize]byte // under way
+	page  *[pageSize]byte // the page under way
 	off   int
 	fresh bool
 	lost  bool // the page under way was passed in part: its rest is sent as it is, too
-	empty bool // the other side has to be told that the store is
+	empty bool // the other side has to be told that the store is empty
 	small []byte
 	held  [pageSize]byte // the page under way, when the store it was in is released
 }
 
-// NewEncoder returns an Encoder whose store has at most so many pages.
+// NewEncoder returns an Encoder whose store has at most the given number of pages.
 func NewEncoder(pages int) *Encoder {
 	pages = max(1, min(pages, MaxPages))
 	return &Encoder{dir: newDirectory(pages), most: pages}
 }
 
-// Bound lets the store have so many pages from now on, at most those of [NewEncoder]. Fewer than
-// before empties it on both sides, which gives its memory back.
+// Bound sets how many pages the store may have from now on, at most those of [NewEncoder]. A lower
+// bound than before empties the store on both sides, which gives its memory back.
 func (e *Encoder) Bound(pages int) {
 	pages = max(1, min(pages, e.most))
 	if pages >= e.dir.max {
@@ -105,7 +105,8 @@ func AsIs(head []byte, n int) {
 	binary.BigEndian.PutUint32(head, asIs|uint32(n))
 }
 
-// Follow tells the Encoder of bytes that were sent as they are. It can go on anywhere behind them.
+// Follow tells the Encoder of bytes that were sent as they are. The Encoder can continue at any
+// place after them.
 func (e *Encoder) Follow(b []byte) {
 	for len(b) > 0 {
 		plain, page := e.p.next(b)
@@ -169,7 +170,7 @@ func (e *Encoder) finish(dst []byte, head int, raw int, sum uint32) []byte {
 	return dst
 }
 
-// pack compresses what dst holds from a place on, if that makes it smaller.
+// pack compresses what dst holds from the offset from on, if that makes it smaller.
 func (e *Encoder) pack(dst []byte, from int) (all []byte, how uint32) {
 	body := dst[from:]
 	if len(body) < leastPacked {
@@ -190,7 +191,8 @@ func command(dst []byte, kind, n int) []byte {
 	return binary.AppendUvarint(dst, uint64(n)<<2|uint64(kind))
 }
 
-// differences appends what makes the page under way, from its present place on, to b.
+// differences appends the commands that turn the page under way, from its present offset on, into
+// b.
 func (e *Encoder) differences(dst, b []byte) []byte {
 	old := e.page[e.off : e.off+len(b)]
 	e.off += len(b)
@@ -232,7 +234,7 @@ func equal(a, b []byte) int {
 }
 
 // unequal is the number of bytes at the beginning, at least one, that are sent before it is worth
-// to look for equal ones again: up to the first two words in a row that are equal.
+// looking for equal bytes again: up to the first two words in a row that are equal.
 func unequal(a, b []byte) int {
 	last := false // the word before was equal
 	for n := 0; len(b)-n >= 8; n += 8 {
@@ -245,7 +247,7 @@ func unequal(a, b []byte) int {
 	return len(b)
 }
 
-// Decoder makes a stream of blocks again.
+// Decoder turns blocks back into the stream.
 type Decoder struct {
 	pages store
 	max   int
@@ -273,7 +275,7 @@ func NewDecoder(head []byte) (*Decoder, error) {
 func (d *Decoder) Close() { d.pages.release() }
 
 // Body is the length of the body behind a block's head. plain says that the body is what the block
-// stands for, and nothing for Expand.
+// stands for, and must not be passed to Expand.
 func Body(head []byte) (n int, plain bool, err error) {
 	long := binary.BigEndian.Uint32(head)
 	most := uint32(maxBody)
@@ -313,7 +315,7 @@ func Expand(d *Decoder, buffer, head, body []byte) ([]byte, error) {
 }
 
 // Verify returns the bytes in a result of Expand if their checksum is right. It also takes a block
-// of bytes as they are, which has none.
+// of bytes as they are, which has no checksum.
 func Verify(expanded []byte) ([]byte, error) {
 	head, raw := expanded[:BlockHead], expanded[BlockHead:]
 	if binary.BigEndian.Uint32(head)&asIs != 0 {

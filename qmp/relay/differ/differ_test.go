@@ -13,7 +13,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// guest is a memory and the stream that QEMU makes of it.
+// guest is a VM's memory and the stream that QEMU makes of it.
 type guest struct {
 	rng   *rand.Rand
 	pages [][pageSize]byte

@@ -1,4 +1,4 @@
-// Package differ makes a stream of guest memory smaller: of a page that was sent before, it sends
+// Package differ makes a stream of a VM's memory smaller: of a page that was sent before, it sends
 // what has changed in it.
 //
 // An Encoder and a Decoder keep the same store of pages. The Encoder recognises pages in QEMU's
@@ -8,7 +8,7 @@
 // compressed if that makes it smaller. Where that does not pay, blocks hold bytes as they are,
 // which neither end looks into.
 //
-// A page that the secondary's guest has already is not sent at all: see Offerer, Finder and Rounds.
+// A page that the secondary has already is not sent at all: see Offerer, Finder and Rounds.
 //
 // The package does no I/O.
 package differ

@@ -2,14 +2,15 @@ package differ
 
 import "encoding/binary"
 
-// AppendEarly appends a block which says that the next one is the request of checkpoint n, and that
-// the sender has replied to it itself. It has the form of a block of offers, with n as its body.
+// AppendEarly appends a block which says that the next block is the request of checkpoint n, and
+// that the sender has replied to it itself. It has the form of a block of offers, with n as its
+// body.
 func AppendEarly(dst []byte, n uint64) []byte {
 	be := binary.BigEndian
 	return be.AppendUint64(be.AppendUint32(be.AppendUint32(be.AppendUint32(dst, offers|8), early), 0), n)
 }
 
-// IsEarly reports whether a block's head is one of AppendEarly.
+// IsEarly reports whether a block's head was written by AppendEarly.
 func IsEarly(head []byte) bool { return IsOffers(head) && binary.BigEndian.Uint32(head[4:]) == early }
 
 // ReadEarly returns the number in the body of such a block.

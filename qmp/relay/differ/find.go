@@ -16,7 +16,7 @@ type Gatherer interface {
 	Gather(dst []byte, offsets []int64) error
 }
 
-// With several processors, the two guests put the same content at other addresses. But their
+// With several processors, the two copies put the same content at other addresses. But their
 // kernels had the same free lists at the last checkpoint, so they use nearly the same set of pages.
 // The Finder therefore tries, in this order:
 //
@@ -24,13 +24,13 @@ type Gatherer interface {
 //  2. the pages at all other offered addresses,
 //  3. the regions around the offered addresses, and around each page that it finds there.
 //
-// So its work follows the size of the checkpoint, and not that of the guest.
+// So its work follows the size of the checkpoint, and not the size of the VM.
 const (
 	// regionPages is the size of a region: 256 KiB, about what Linux gives one processor at a time.
 	regionPages = 64
-	// Step 3 counts its work in fingerprints that it reads. One takes about a hundredth of the time
-	// that a page takes at 1 Gbit/s. Each missing page gives it credit, and each page that it finds
-	// more.
+	// Step 3 counts its work in fingerprints that it reads. Reading one takes about a hundredth of
+	// the time that a page takes at 1 Gbit/s. Each missing page gives it credit, and each page that
+	// it finds more.
 	creditPerMissing = 4
 	creditLeast      = 8 * regionPages
 	creditPerFound   = 32
@@ -45,7 +45,7 @@ type offer struct {
 	page        int64 // its number
 	fingerprint uint32
 	digest      digest
-	slot        int32 // of its copy, or notFound
+	slot        int32 // where the page's copy is in Finder.copies, or notFound
 }
 
 // region is a part of the memory that step 3 may search.
@@ -60,7 +60,7 @@ type Finder struct {
 	digester *digester
 
 	offers []offer
-	copies store            // pages of the guest; their digests were computed from these copies
+	copies store            // pages of the secondary; their digests were computed from these copies
 	used   int              // slots of copies
 	slots  map[digest]int32 // the copies by their digests
 
@@ -159,7 +159,8 @@ func (f *Finder) hasPage(number int64) bool {
 // maxCopies leaves room for a page at each offered address, and for as many that step 3 finds.
 const maxCopies = 2 * MaxOffers
 
-// copyPages copies and digests pages of the guest. Pages that cannot be read are not found.
+// copyPages copies and digests pages of the secondary's memory. Pages that cannot be read are not
+// found.
 func (f *Finder) copyPages(offsets []int64) {
 	offsets = offsets[:min(len(offsets), maxCopies-f.used)]
 	if len(offsets) == 0 {

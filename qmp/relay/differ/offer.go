@@ -8,8 +8,8 @@ import (
 	"unsafe"
 )
 
-// In lockstep both guests do the same work, so the secondary's guest already has most of the pages
-// that a large checkpoint brings. The two sides find them in a round:
+// In lockstep both copies do the same work, so the secondary already has most of the pages that a
+// large checkpoint brings. The two sides find them in a round:
 //
 //  1. The Offerer holds a part of the stream back, and sends a digest of each new page in it.
 //  2. The Finder looks for pages with these digests in the secondary's memory, keeps copies of
@@ -28,10 +28,10 @@ const (
 	firstOfRound = 1  // the offers before are void
 	lastOfRound  = 2  // the answer is due
 	mark         = 4  // no part of a round: see AppendMark
-	early        = 8  // neither: see AppendEarly
+	early        = 8  // no part of a round either: see AppendEarly
 	interim      = 16 // an interim answer is due: see Rounds
 	// The flags from this bit on are the number of an offer. An interim answer begins with it. The
-	// last answer has all offers, but the pages before this one are sent already, and are not
+	// last answer has all offers, but the pages before this offer are sent already, and are not
 	// searched for.
 	firstShift = 16
 
@@ -61,14 +61,15 @@ func AppendMark(dst []byte) []byte {
 // IsMark reports whether the head of a block of offers is that of a mark.
 func IsMark(head []byte) bool { return binary.BigEndian.Uint32(head[4:]) == mark }
 
-// DigestKey is a secret of the two nodes, different for each session.
+// DigestKey is a secret of the two hosts, different for each session.
 type DigestKey [32]byte
 
 type digest [digestSize]byte
 
 // digester computes the GMAC of a page and encrypts it. Whoever chooses the contents of pages but
-// does not know the key makes two digests collide with a probability below 2^-119 per pair. The
-// encryption keeps the key secret from somebody who reads digests on an unencrypted link.
+// does not know the key makes two digests collide with a probability below 2^-119 per pair of
+// pages. The encryption keeps the key secret from somebody who reads digests on an unencrypted
+// link.
 type digester struct {
 	mac   cipher.AEAD
 	final cipher.Block
@@ -117,7 +118,7 @@ type reference struct {
 type Offerer struct {
 	encoder  *Encoder
 	digester *digester
-	block    uint64 // the guest's main memory, as the parser names it
+	block    uint64 // the VM's main memory, as the parser names it
 
 	buffer  store
 	held    []byte
@@ -128,7 +129,7 @@ type Offerer struct {
 	ended   uint64 // sections of memory before the round
 	pages   []reference
 	next    int         // the first of pages that is not encoded
-	inBlock []reference // those of one block that were found
+	inBlock []reference // the pages of one block that were found
 }
 
 // NewOfferer returns an Offerer for the block of memory that QEMU's stream calls name.

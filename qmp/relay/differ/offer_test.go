@@ -42,7 +42,7 @@ func (m *sparseMemory) Gather(dst []byte, offsets []int64) error {
 	return nil
 }
 
-// copyOf has the guest's page n at place(n), unless that is negative.
+// copyOf has the VM's page n at place(n), unless that is negative.
 func copyOf(g *guest, size int64, place func(n int) int) *sparseMemory {
 	m := &sparseMemory{size: size, pages: map[int64]*[pageSize]byte{}}
 	for n, page := range g.pages {
@@ -140,8 +140,8 @@ func (p *roundPair) send(t fataler, stream []byte, pieces ...int) {
 	}
 }
 
-// TestEqualPagesStayOffTheWire: the secondary's pages are found where guests with one and with
-// several processors put them. The first page of a checkpoint is under way before the round begins.
+// TestEqualPagesStayOffTheWire: the secondary's pages are found where VMs with one and with several
+// processors put them. The first page of a checkpoint is under way before the round begins.
 func TestEqualPagesStayOffTheWire(t *testing.T) {
 	const pages = 2000
 	shuffled := rand.New(rand.NewPCG(1, 1)).Perm(pages)
@@ -274,8 +274,8 @@ func TestAnyStreamArrivesInRounds(t *testing.T) {
 	})
 }
 
-// FuzzOffers: no offers and no references make the secondary's side crash, or read outside the
-// guest.
+// FuzzOffers: no offers and no references make the secondary's side crash, or read outside the VM's
+// memory.
 func FuzzOffers(f *testing.F) {
 	f.Add(append([]byte{2}, make([]byte, 4+digestSize)...), []byte{0, 0}, uint32(firstOfRound|lastOfRound))
 	f.Add([]byte{}, []byte{}, uint32(interim|1<<firstShift))

@@ -18,7 +18,7 @@ const (
 	flagsMask = pageSize - 1
 )
 
-// What the parser is in.
+// place is the part of the stream that the parser is in.
 type place uint8
 
 const (
@@ -46,18 +46,18 @@ type parser struct {
 
 	ram   uint64 // number of the section of memory
 	known bool
-	ended uint64 // how many sections
+	ended uint64 // how many sections of memory have ended
 }
 
-// A first section of memory ends its own header so: the length and text of its name, instance 0 and
+// A first section of memory ends its header with the length and text of its name, instance 0 and
 // version 4.
 const (
 	startName   = 0x03<<24 | 'r'<<16 | 'a'<<8 | 'm'
 	startNumber = 4
 )
 
-// next takes bytes off b up to the next place where a page begins or goes on. It returns how many
-// are no page, and then how many are of the page that is under way.
+// next takes bytes off b up to the next place where a page begins or continues. It returns how many
+// bytes belong to no page, and then how many belong to the page that is under way.
 func (p *parser) next(b []byte) (plain, page int) {
 	i := 0
 	for i < len(b) {

@@ -13,8 +13,8 @@ const (
 	MaxAnswers = MaxOffers*pageSize/(askEvery-pageSize) + 2
 
 	// With several processors, the secondary has the pages at other addresses, and only the last
-	// answer names them. While that is so, a part waits for it if more than one of fewPart pages is
-	// missing.
+	// answer names them. While that is so, a part waits for the last answer if more than one in
+	// fewPart pages is missing.
 	fewPart = 16
 	// fullPatience is how many rounds must have waited in vain before missing pages are sent at
 	// once.
@@ -71,13 +71,13 @@ type round struct {
 	open     []int // for each question without an answer, the end of its offers
 	answered int   // offers up to the end of the newest interim answer
 	decided  int   // offers that need not wait any more
-	missing  int   // by the interim answers
+	missing  int   // pages that the interim answers have not found
 }
 
 // NewRounds returns Rounds for o.
 func NewRounds(o *Offerer) *Rounds { return &Rounds{offerer: o, patience: 1} }
 
-// Send moves the stream up to the end of the guest's memory, or as much as a round holds.
+// Send moves the stream up to the end of the VM's memory, or as much as a round holds.
 func (r *Rounds) Send(link Link) error {
 	o := r.offerer
 	o.Begin()
@@ -147,7 +147,8 @@ func (r *Rounds) askInterim() {
 	if r.asked == len(o.pages) || len(o.held)-o.pages[r.asked].offset < askEvery {
 		return
 	}
-	// So few offers may get no last answer, and an interim one would then arrive in the next round.
+	// So few offers may get no last answer, and an interim answer would then arrive in the next
+	// round.
 	if len(o.pages) < leastOffers {
 		r.skipped = len(o.pages)
 		r.asked, r.answered, r.decided = r.skipped, r.skipped, r.skipped

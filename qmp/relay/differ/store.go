@@ -10,15 +10,15 @@ import (
 // time.
 const hugePage = 2 << 20
 
-// store holds pages by number. Its memory is the host's, not Go's, so that all of it goes back when
-// the store is released. A page takes memory from its first use on.
+// store holds pages by number. Its memory is mapped outside Go's heap, so that all of it goes back
+// when the store is released. A page takes memory from its first use on.
 type store struct {
 	pages  [][pageSize]byte
 	mapped unsafe.Pointer
 	size   uintptr
 }
 
-// page returns one of most pages.
+// page returns page n of a store of most pages.
 func (s *store) page(n, most int) *[pageSize]byte {
 	if s.pages == nil {
 		s.reserve(most)
@@ -47,22 +47,22 @@ func (s *store) release() {
 	*s = store{}
 }
 
-// key is a page of the guest.
+// key is a page of the VM.
 type key struct{ block, addr uint64 }
 
-// directory says where the guest's pages are in the store. When that is full, the place is taken of
-// a page that was not sent again for long.
+// directory says where the VM's pages are in the store. When the store is full, a new page replaces
+// one that has not been sent for long.
 type directory struct {
 	max   int
 	where map[key]int32
 	keys  []key
-	used  []bool // since the hand passed
+	used  []bool // the page was sent again since the hand of the clock algorithm passed
 	hand  int
 }
 
 func newDirectory(pages int) directory { return directory{max: pages, where: map[key]int32{}} }
 
-// find returns the place of a page; fresh says that something else has been there.
+// find returns the place of a page; fresh says that the place does not hold this page yet.
 func (d *directory) find(k key) (n int, fresh bool) {
 	if at, ok := d.where[k]; ok {
 		d.used[at] = true

@@ -1,17 +1,19 @@
 package runahead
 
-// A guest's clock stands still while it is paused. So after running ahead, the secondary's clock is
-// behind for the whole epoch, and each file time differs. Level clocks cost a longer pause.
+// A VM's clock stops while it is paused. So after running ahead, the secondary's clock is behind
+// for the whole epoch, and each file time differs. In a level checkpoint both copies resume
+// together, so their clocks stay level, but the pause is longer.
 
 const (
-	// Level clocks must let so many more answers agree between two differences: as a factor, and as
-	// a number.
+	// Level clocks must let this many more responses of the two copies agree between two
+	// divergences: as a factor, and as a number.
 	levelFactor, levelAnswers = 1.5, 0.5
-	// The other way is tried after firstTrial checkpoints, and then ever more rarely.
+	// The other kind of checkpoint is tried after firstTrial checkpoints, and then ever more
+	// rarely.
 	firstTrial, lastTrial = 2, 16
-	// weight is that of the newest epoch in a mean.
+	// weight is the weight of the newest epoch in a mean.
 	weight = 0.125
-	// Another load has begun after mostEmpty epochs in a row without an equal answer, or after
+	// Another load has begun after mostEmpty epochs in a row without an equal response, or after
 	// mostShort with less than shortShare of the higher mean. A third of NFS's epochs are that
 	// short.
 	mostEmpty, mostShort, shortShare = 4, 8, 0.25
@@ -19,13 +21,14 @@ const (
 
 // Chooser finds out whether level clocks save checkpoints. It is pure, and its zero value is ready.
 type Chooser struct {
-	ahead, level float64 // mean of the answers that agreed in an epoch after each kind of checkpoint
-	isLevel      bool    // the better kind
-	since, gap   int     // checkpoints since the last trial, and between two
-	empty, short int     // epochs in a row that were so
+	ahead, level float64 // mean number of responses that agreed in an epoch after each kind of checkpoint
+	isLevel      bool    // level checkpoints are the better kind
+	since, gap   int     // checkpoints since the last trial, and between two trials
+	empty, short int     // empty and short epochs in a row
 }
 
-// Observe takes an epoch that a difference has ended.
+// Observe takes an epoch that a divergence has ended. agreed is the number of responses that were
+// equal in it.
 func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
 	mean := &c.ahead
 	if wasLevel {
@@ -42,7 +45,7 @@ func (c *Chooser) Observe(wasLevel bool, agreed uint64) {
 }
 
 // forgetOtherLoad starts both means again when the epochs have become much shorter. Only the mean
-// of the kind that runs would fall. The other one would look better, and both kinds would take
+// of the kind that runs would fall. The other mean would look better, and both kinds would take
 // turns.
 func (c *Chooser) forgetOtherLoad(agreed float64) {
 	if c.empty++; agreed > 0 {

@@ -8,7 +8,7 @@
 //   - Output that the checkpoint covers waits until the secondary has received it.
 //   - Disk requests wait until the secondary has loaded it. The load empties the overlays, so an
 //     earlier write would become part of a checkpoint whose memory knows nothing of it.
-//   - So does the next checkpoint.
+//   - The next checkpoint waits for the load too.
 package runahead
 
 import (
@@ -21,8 +21,8 @@ import (
 // mostBuffer is what 1 Gbit/s carries in two seconds.
 const mostBuffer = 256 << 20
 
-// SizeBuffer returns how many bytes of state may wait for the network, for a VM with so much
-// memory.
+// SizeBuffer returns how many bytes of state may wait for the network, for a VM with the given
+// bytes of memory.
 func SizeBuffer(memory int64) int { return int(min(memory/2, mostBuffer)) }
 
 // Stage is what the secondary has confirmed of a checkpoint.
@@ -38,15 +38,15 @@ const (
 // ErrOrder is returned for an answer of the secondary that is not the next one.
 var ErrOrder = errors.New("the secondary answers a checkpoint out of order")
 
-// Lead is that of one session's primary. A nil Lead never runs ahead. Its methods may be called
-// concurrently, and the functions that it is given must not block.
+// Lead tracks how far one session's primary is ahead of its secondary. A nil Lead never runs ahead.
+// Its methods may be called concurrently, and the functions that it is given must not block.
 type Lead struct {
 	// Buffer is the size of QEMU's send buffer, in bytes. The kernel allocates only what is queued.
 	Buffer int
 	// OnSmallBuffer is called if the buffer cannot get that size.
 	OnSmallBuffer func(error)
-	// HoldDisks keeps all further disk requests from the other host until loaded is closed.
-	// After [Lead.End] it never is.
+	// HoldDisks keeps all further disk requests from the other host until loaded is closed. After
+	// [Lead.End] it is never closed.
 	HoldDisks func(loaded <-chan struct{})
 
 	mu        sync.Mutex
@@ -58,8 +58,8 @@ type Lead struct {
 	err       error
 }
 
-// Allow sets whether the primary runs ahead in the next checkpoint. It counts for that one only,
-// because nothing would wait for a checkpoint that QEMU takes by itself.
+// Allow sets whether the primary runs ahead in the next checkpoint. It counts for that checkpoint
+// only, because nothing would wait for a checkpoint that QEMU takes by itself.
 func (l *Lead) Allow(isAllowed bool) {
 	if l == nil {
 		return

@@ -23,8 +23,8 @@ const Since = 11
 // The parts of QEMU's migration stream: migration/savevm.c and migration/savevm.h.
 const (
 	fileHeader = "QEVM\x00\x00\x00\x03\x07" // with the kind of the configuration section
-	// uuidPart begins the subsection that the capability validate-uuid adds. An adopted VM may have
-	// it.
+	// uuidPart begins the subsection that the capability validate-uuid adds. An adopted QEMU may
+	// have it.
 	uuidPart = "\x05\x12configuration/uuid\x00\x00\x00\x01"
 	uuidSize = 16
 	// enableCOLO is the kind of section and the command's number. Its length follows, and is 0.
@@ -43,7 +43,7 @@ const (
 type Translator struct {
 	head    []byte // of the forward stream, until it is known how it begins
 	done    bool
-	changed atomic.Bool // the primary is an older one; read by the back channel's goroutine
+	changed atomic.Bool // the primary is an older QEMU; read by the back channel's goroutine
 }
 
 // Done reports whether the rest of the forward stream stays as it is.
@@ -111,8 +111,8 @@ func (t *Translator) Back(qemu io.Reader) io.Reader {
 	return &backReader{from: qemu, changed: &t.changed}
 }
 
-// backReader leaves the messages of the return path out, if the primary has not opened one. QEMU
-// sends nothing before it has read the command, so that is known by the first byte.
+// backReader leaves the messages of the return path out, if the primary has not opened that path.
+// QEMU sends nothing before it has read the command, so that is known by the first byte.
 type backReader struct {
 	from    io.Reader
 	changed *atomic.Bool
@@ -121,7 +121,7 @@ type backReader struct {
 	have    int
 	skip    int          // bytes of a return path message that are still to come
 	pending bytes.Buffer // COLO's messages that the caller has not read yet
-	err     error        // of from, returned after them
+	err     error        // the error of from, returned after the pending messages
 }
 
 func (r *backReader) Read(p []byte) (int, error) {

@@ -2,9 +2,9 @@ package zeros
 
 import "encoding/binary"
 
-// Counter counts the pages of zeros in checkpoints. Both QEMUs handle 4 KiB for each, so the length
-// of the stream does not show what they cost. It stops at the first part of a checkpoint that is no
-// memory. Its zero value counts nothing until Begin.
+// Counter counts the pages of zeros in checkpoints. Both QEMUs handle 4 KiB for each such page, so
+// the length of the stream does not show what they cost. It stops at the first part of a checkpoint
+// that is no memory. Its zero value counts nothing until Begin.
 type Counter struct {
 	Pages uint64 // in all checkpoints
 

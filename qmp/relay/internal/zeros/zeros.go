@@ -1,10 +1,10 @@
-// Package zeros removes pages of zeros from the first copy of a guest, where the new VM has zeros
+// Package zeros removes pages of zeros from the first copy of a VM, where the secondary has zeros
 // already.
 //
 // QEMU sends nine bytes for such a page, but the secondary's QEMU then writes 4 KiB into its
 // checkpoint cache (ram_load_precopy in migration/ram.c). That makes the whole cache resident. It
-// also builds up seconds of work in a few MiB of socket buffers, for which the paused guest waits
-// at the end of the copy.
+// also builds up seconds of work in a few MiB of socket buffers, for which the paused VM waits at
+// the end of the copy.
 //
 // The filter changes the stream, so it never guesses. It follows the stream from its first byte,
 // and from the first thing that it does not know, it passes everything on. The package does no I/O.
@@ -37,7 +37,7 @@ const (
 
 	ramSection = "\x03ram\x00\x00\x00\x00\x00\x00\x00\x04" // its name, instance 0 and version 4
 	// Proxmox VE's QEMU adds this section to the first migration of each process (its patch
-	// "Migrate dirty bitmap state via savevm"). It has one part: a length of 64 bits, and so many
+	// "Migrate dirty bitmap state via savevm"). It has one part: a length of 64 bits, and that many
 	// bytes.
 	proxmoxSection = "\x09pbs-state\x00\x00\x00\x00\x00\x00\x00\x01"
 
@@ -49,7 +49,7 @@ const (
 
 	// sectionHead is the length of a section's kind and number.
 	sectionHead = 5
-	// longestItem is that of the start of a section: its head, name, instance and version.
+	// longestItem is the length of the start of a section: its head, name, instance and version.
 	longestItem = sectionHead + 1 + 255 + 8
 )
 
@@ -66,8 +66,8 @@ const (
 
 // Filter is for one stream.
 type Filter struct {
-	block   string   // name of the guest's main memory
-	touched []uint64 // one bit per page of it that may hold something else than zeros in the new VM
+	block   string   // name of the VM's main memory
+	touched []uint64 // one bit per page of that memory that may hold anything but zeros in the secondary
 	dropped uint64
 
 	state    state
@@ -83,8 +83,8 @@ type Filter struct {
 }
 
 // New returns a filter for the block of memory with this name. touched has a bit set for each page
-// that is not known to be zero in the new VM, and belongs to the filter. Pages beyond it are left
-// alone.
+// that is not known to be zero in the secondary, and belongs to the filter. Pages beyond it are
+// left alone.
 func New(block string, touched []uint64) *Filter { return &Filter{block: block, touched: touched} }
 
 // Done reports whether the rest of the stream stays as it is. A nil Filter is done.

@@ -72,8 +72,8 @@ func filterInPieces(f *Filter, stream []byte, pieces ...int) (out []byte) {
 }
 
 // TestOnlyNeedlessZerosAreDropped compares the filter with a model that knows the records: a page
-// of zeros goes only if the new VM never had anything else there, and nothing goes after the first
-// copy.
+// of zeros goes only if the secondary never had anything else there, and nothing goes after the
+// first copy.
 func TestOnlyNeedlessZerosAreDropped(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		touched := rapid.Uint64().Draw(t, "touched") & rapid.Uint64().Draw(t, "and")
