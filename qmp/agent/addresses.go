@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// maxAddresses bounds what a guest can report for one interface.
+// maxAddresses bounds what a VM can report for one interface.
 const maxAddresses = 16
 
-// ListAddresses returns the guest's IP addresses by MAC address, in lower case.
+// ListAddresses returns the VM's IP addresses by MAC address, in lower case.
 func (c *Client) ListAddresses(ctx context.Context) (map[string][]netip.Addr, error) {
 	var interfaces []struct {
 		MAC string `json:"hardware-address"`

@@ -10,7 +10,7 @@ import (
 	"colod/qmp/agent/agenttest"
 )
 
-// TestListAddresses: only what is an IP address is taken from the guest.
+// TestListAddresses: only what is an IP address is taken from the VM.
 func TestListAddresses(t *testing.T) {
 	c := agent.New(agenttest.Serve(t, func(string, json.RawMessage) (any, error) {
 		return json.RawMessage(`[{"hardware-address": "52:54:00:AB:00:01", "ip-addresses":

@@ -1,15 +1,15 @@
-// Package agent speaks to the QEMU guest agent (qemu-ga) inside a guest, through the unix socket
-// behind its virtio-serial port.
+// Package agent talks to the QEMU guest agent (qemu-ga) inside a VM, through the unix socket behind
+// its virtio-serial port.
 //
 // A [Client] keeps one connection open and reads all the time, whether anybody asks something or
-// not: in a protected pair both copies of the guest then have the same state of the port, and no
-// answer is left in the device when a checkpoint comes.
+// not: in a protected VM both copies then have the same state of the port, and no answer is left in
+// the device when a checkpoint comes.
 //
 // Each call has the time limit of its context, and only one is under way at a time. An agent that
 // is absent, busy or frozen fails the call and delays nobody else. To make a consistent image of
-// the guest's disks:
+// the VM's disks:
 //
-//	n, err := c.Freeze(ctx) // file systems that stand still; with an error none does
+//	n, err := c.Freeze(ctx) // n file systems are frozen; after an error none is
 //	defer c.Thaw(ctx)
 package agent
 
@@ -32,7 +32,7 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Port is the name by which an agent finds its port in the guest.
+// Port is the name by which an agent finds its port in the VM.
 const Port = "org.qemu.guest_agent.0"
 
 // ErrSilent says that no agent has answered: it is not installed, not started, or busy.
@@ -45,8 +45,8 @@ type silence struct{ cause error }
 func (s silence) Error() string   { return ErrSilent.Error() }
 func (s silence) Unwrap() []error { return []error{ErrSilent, s.cause} }
 
-// Error is what the agent itself says against a command. Desc is as the guest wrote it; Error makes
-// it harmless.
+// Error is the agent's own refusal of a command. Desc is as the VM wrote it; the method Error makes
+// it safe to print.
 type Error struct {
 	Command string
 	Class   string `json:"class"`
@@ -59,11 +59,11 @@ func (e *Error) Error() string {
 
 const (
 	redial   = 200 * time.Millisecond // between two tries to connect
-	maxReply = 256 << 10              // a guest may send anything: a longer line is skipped
+	maxReply = 256 << 10              // a VM may send anything: a longer line is skipped
 	flush    = 0xff                   // no JSON has this byte: the agent forgets what it has read of a command, and marks its answer
 )
 
-// Client is the way to one guest's agent. It is safe for use by many goroutines.
+// Client is the connection to one VM's agent. It is safe for use by many goroutines.
 type Client struct {
 	path   string
 	turn   chan struct{} // holds the one token that a call needs
@@ -75,12 +75,12 @@ type Client struct {
 
 	mu   sync.Mutex
 	link *link         // nil while there is no connection
-	up   chan struct{} // closed when there is one
-	late *advance      // of which the end is not known
+	up   chan struct{} // closed when there is a connection
+	late *advance      // an adjustment of the clock whose end is not known
 
 	following sync.Mutex // held by whoever uses the setter
 	setter    *setter    // nil: none
-	started   time.Time  // when the last one was
+	started   time.Time  // when the last setter was started
 
 	starting  sync.Mutex // held while [Client.Exec] starts a command
 	processes sync.Map   // a PID to the *Process that has it, as far as this client knows
@@ -90,8 +90,8 @@ type Client struct {
 type link struct {
 	conn    net.Conn
 	lost    chan struct{} // closed at its end
-	replies chan []byte   // what the agent says while somebody asks
-	asked   chan struct{} // holds a token while somebody asks
+	replies chan []byte   // the agent's lines while a call is under way
+	asked   chan struct{} // holds a token while a call is under way
 	isLarge atomic.Bool   // a reply of up to maxResult bytes is expected
 }
 
@@ -104,14 +104,14 @@ func New(path string) *Client {
 	return c
 }
 
-// NewOptional is [New] for a guest that need not have an agent.
+// NewOptional is [New] for a VM that need not have an agent.
 func NewOptional(path string) *Client {
 	c := New(path)
 	c.isOptional = true
 	return c
 }
 
-// IsOptional reports whether the guest need not have an agent, so that silence is no fault.
+// IsOptional reports whether the VM need not have an agent, so that silence is no fault.
 func (c *Client) IsOptional() bool { return c.isOptional }
 
 // presence is how long an optional agent counts as present after an answer.
@@ -178,7 +178,7 @@ func (l *link) read(conn io.Reader) {
 		}
 		select {
 		case l.replies <- bytes.Clone(line):
-		default: // whoever asks has been told enough that is no answer
+		default: // the caller already has a queue full of lines that are no answer
 		}
 	}
 }
@@ -198,7 +198,7 @@ func (l *link) readLong(r *bufio.Reader, beginning []byte) (line []byte, err err
 	return line, err
 }
 
-// connection waits for one.
+// connection waits for a connection to the agent's socket.
 func (c *Client) connection(ctx context.Context) (*link, error) {
 	for {
 		c.mu.Lock()
@@ -217,7 +217,7 @@ func (c *Client) connection(ctx context.Context) (*link, error) {
 	}
 }
 
-// command is one question.
+// command is one command for the agent.
 type command struct {
 	name   string
 	args   func() any // made when the command is sent; nil: none
@@ -225,7 +225,8 @@ type command struct {
 	sent   *time.Time // set to the moment when the command is sent; may be nil
 	// late says that the command does no harm if the agent takes it up after the caller has gone.
 	late bool
-	// mute says that the agent answers only if it refuses, for which it has that long.
+	// mute, if set, says that the agent answers only if it refuses, and is how long to wait for
+	// that.
 	mute time.Duration
 	// isLarge says that the answer may be longer than maxReply.
 	isLarge bool
@@ -272,18 +273,18 @@ func (c *Client) each(ctx context.Context, cmds ...command) (refused []error, er
 	})
 }
 
-// ask sends commands and has answers read. If they must not come late, the agent first has to give
-// a sign of life.
+// ask sends commands and calls answers to read the replies. If the commands must not come late, the
+// agent first has to give a sign of life.
 func (c *Client) ask(ctx context.Context, late bool, cmds []command, answers func(*link) error) error {
 	select {
 	case <-c.turn:
 	case <-ctx.Done():
-		return silence{ctx.Err()} // it has not answered the command before
+		return silence{ctx.Err()} // the agent has not answered the previous command
 	case <-c.ended:
 		return net.ErrClosed
 	}
 	defer func() { c.turn <- struct{}{} }()
-	// What the agent still has to answer to earlier questions comes before the number.
+	// The agent echoes this random number. Its answers to earlier commands come before the echo.
 	id := rand.Int32()
 	sync := fmt.Appendf([]byte{flush}, `{"execute":"guest-sync-delimited","arguments":{"id":%d}}`+"\n", id)
 	if late {
@@ -338,8 +339,8 @@ func (l *link) answer(ctx context.Context, cmd *command) error {
 	return nil
 }
 
-// begin writes the first text of a call to the connection that there is, and to the next one if
-// that has just ended.
+// begin writes the first text of a call to the present connection, and to the next one if that has
+// just ended.
 func (c *Client) begin(ctx context.Context, text []byte) (*link, error) {
 	for {
 		l, err := c.connection(ctx)
@@ -359,7 +360,7 @@ func (c *Client) begin(ctx context.Context, text []byte) (*link, error) {
 	}
 }
 
-// end gives up what else the agent answers to the call.
+// end discards the agent's further answers to the call.
 func (l *link) end() {
 	l.isLarge.Store(false)
 	<-l.asked
@@ -430,8 +431,8 @@ func (m *message) number(want int64) bool {
 	return m.Return != nil && json.Unmarshal(m.Return, &n) == nil && n == want
 }
 
-// reply waits for the agent's next reply. One that comes when the caller has given up is none, so
-// that what it tells is undone.
+// reply waits for the agent's next reply. A reply that comes after the caller has given up counts
+// as silence, so that the caller undoes the command.
 func (l *link) reply(ctx context.Context) (message, error) {
 	for {
 		select {

@@ -185,7 +185,7 @@ func TestAbsent(t *testing.T) {
 	}
 }
 
-// TestNoise: a guest that says senseless or endless things is read, and its agent still found.
+// TestNoise: a VM that sends senseless or endless lines is read, and its agent still found.
 func TestNoise(t *testing.T) {
 	c := client(t, func(name string, _ json.RawMessage) (any, error) {
 		if name == "guest-noise" {
@@ -215,8 +215,8 @@ func TestBusyAgent(t *testing.T) {
 	}
 }
 
-// TestRefusalIsPlainText: a guest writes what it likes into the reason of a refusal, and people
-// read that on their terminals.
+// TestRefusalIsPlainText: a VM writes what it likes into the reason of a refusal, and people read
+// that on their terminals.
 func TestRefusalIsPlainText(t *testing.T) {
 	said := "\x1b[2J\x1b]0;owned\x07 ok, frozen\n" + strings.Repeat("x", 100<<10)
 	c := client(t, func(string, json.RawMessage) (any, error) { return nil, errors.New(said) })

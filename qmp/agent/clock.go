@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Lag is how far the guest's clock is behind this host's, and how exact that is: the true value is
-// within that much of it.
+// Lag is how far the VM's clock is behind this host's, and how exact that is: the true value
+// differs from lag by at most within.
 func (c *Client) Lag(ctx context.Context) (lag, within time.Duration, err error) {
 	var ns int64
 	var asked time.Time
@@ -19,13 +19,13 @@ func (c *Client) Lag(ctx context.Context) (lag, within time.Duration, err error)
 	return asked.Round(0).Add(took / 2).Sub(time.Unix(0, ns)), took / 2, nil
 }
 
-// advance is a program in the guest that sets the clock forward.
+// advance is a program in the VM that sets the clock forward.
 type advance struct {
-	pid  int // 0: the agent has not told it
+	pid  int // 0: the agent has not reported it
 	sent time.Time
 }
 
-// startLimit is how long a guest may take to run a program of which the agent has told nothing.
+// startLimit is how long a VM may take to run a program whose start the agent has not confirmed.
 const startLimit = time.Minute
 
 func (c *Client) setLate(a *advance) {
@@ -34,9 +34,9 @@ func (c *Client) setLate(a *advance) {
 	c.late = a
 }
 
-// Advance sets the guest's clock forward by that much. However late the agent takes it up, the
-// clock is not set back. Guests without the program date of GNU refuse it, as [Error]. After any
-// other error the clock may still be advanced later: see [Client.Settled].
+// Advance sets the VM's clock forward by the given time. However late the agent runs the command,
+// the clock is not set back. VMs without GNU date refuse it, as [Error]. After any other error the
+// clock may still be advanced later: see [Client.Settled].
 func (c *Client) Advance(ctx context.Context, by time.Duration) error {
 	late := advance{sent: time.Now()}
 	c.setLate(&late)
@@ -55,9 +55,9 @@ func (c *Client) Advance(ctx context.Context, by time.Duration) error {
 	return err
 }
 
-// Precede has the guest run its agent, and the programs that the agent starts, before others, until
-// the agent is started the next time. In a guest in constant use a correction of the clock takes a
-// third of the time then.
+// Precede has the VM run its agent, and the programs that the agent starts, at a higher priority
+// than other processes, until the agent is started the next time. In a busy VM a correction of the
+// clock takes a third of the time then.
 func (c *Client) Precede(ctx context.Context) error {
 	// The kernel shares a processor between groups of processes first, where it makes such groups
 	// (sched(7)), and then within each.
@@ -69,8 +69,8 @@ func (c *Client) Precede(ctx context.Context) error {
 	return err
 }
 
-// Settled reports whether no [Client.Advance] is still to take effect. What was measured of the
-// clock before holds only then.
+// Settled reports whether no [Client.Advance] is still to take effect. Earlier measurements of the
+// clock hold only then.
 func (c *Client) Settled(ctx context.Context) (bool, error) {
 	c.mu.Lock()
 	late := c.late
@@ -86,7 +86,7 @@ func (c *Client) Settled(ctx context.Context) (bool, error) {
 		e, err := c.exited(ctx, late.pid)
 		refused := (*Error)(nil)
 		switch {
-		case errors.As(err, &refused) && refused.Class != notNow: // an agent that was started since knows nothing of it
+		case errors.As(err, &refused) && refused.Class != notNow: // an agent that was restarted does not know the program
 		case err != nil:
 			return false, err
 		case !e.Exited:
@@ -97,9 +97,10 @@ func (c *Client) Settled(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// SetTime sets the guest's clock to what this host's is now. An agent that takes the command up
-// late sets it back if it is less far behind. The guest's hardware clock is set too, for which the
-// guest needs the program hwclock. The agent answers when that is done, up to a second later.
+// SetTime sets the VM's clock to this host's present time. An agent that runs the command late sets
+// the clock back, if the clock lagged by less than that delay. The VM's hardware clock is set too,
+// for which the VM needs the program hwclock. The agent answers when that is done, up to a second
+// later.
 func (c *Client) SetTime(ctx context.Context) error {
 	return c.run(ctx, command{name: "guest-set-time", args: func() any {
 		return map[string]int64{"time": time.Now().UnixNano()}

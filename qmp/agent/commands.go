@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	thawLimit = 10 * time.Second // of what undoes a freeze that has failed
-	downLimit = 10 * time.Second // of what has Windows shut itself down
+	thawLimit = 10 * time.Second // for the thaw that undoes a failed freeze
+	downLimit = 10 * time.Second // for the commands that shut Windows down
 )
 
-// Ping asks for a sign of life. The synchronisation before every command is one. guest-ping is not
-// used, because the agent writes each into the guest's journal.
+// Ping asks for a sign of life. The synchronisation before every command is such a sign. guest-ping
+// is not used, because the agent writes each ping into the VM's journal.
 func (c *Client) Ping(ctx context.Context) error {
 	_, err := c.each(ctx)
 	return err
 }
 
-// ShutDownWindows has the guest shut itself down if its system is Windows, whose servers ignore the
-// power button while nobody is logged in.
+// ShutDownWindows has the VM shut itself down if its operating system is Windows, whose servers
+// ignore the power button while nobody is logged in.
 func (c *Client) ShutDownWindows(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, downLimit)
 	defer cancel()
@@ -32,17 +32,17 @@ func (c *Client) ShutDownWindows(ctx context.Context) error {
 	return c.Shutdown(ctx, "powerdown")
 }
 
-// IsWindows reports whether the guest's system is Windows. An agent that does not say it is taken
-// for another one's.
+// IsWindows reports whether the VM's operating system is Windows. It reports false if the agent
+// does not say.
 func (c *Client) IsWindows(ctx context.Context) bool {
 	var system struct{ ID string }
 	err := c.run(ctx, command{name: "guest-get-osinfo", late: true, result: &system})
 	return err == nil && system.ID == "mswindows"
 }
 
-// Freeze has the guest write out its file systems and hold every write to them until [Client.Thaw].
-// It returns how many stand still. After an error none does: a freeze that comes late is undone.
-// Until the thaw the agent takes no other commands than Ping, Frozen and Thaw.
+// Freeze has the VM write out its file systems and hold every write to them until [Client.Thaw]. It
+// returns how many file systems are frozen. After an error none is: a freeze that comes late is
+// undone. Until the thaw the agent takes no other commands than Ping, Frozen and Thaw.
 func (c *Client) Freeze(ctx context.Context) (n int, err error) {
 	err = c.run(ctx, command{name: "guest-fsfreeze-freeze", result: &n})
 	if refused := (*Error)(nil); errors.As(err, &refused) {
@@ -62,20 +62,20 @@ func (c *Client) Freeze(ctx context.Context) (n int, err error) {
 	return 0, err
 }
 
-// Thaw lets the guest write again, and returns how many file systems stood still. It is no error if
-// none did.
+// Thaw lets the VM write again, and returns how many file systems were frozen. It is no error if
+// none was.
 func (c *Client) Thaw(ctx context.Context) (n int, err error) {
 	return n, c.run(ctx, command{name: "guest-fsfreeze-thaw", late: true, result: &n})
 }
 
-// Frozen reports whether the guest's file systems stand still.
+// Frozen reports whether the VM's file systems are frozen.
 func (c *Client) Frozen(ctx context.Context) (bool, error) {
 	var s string
 	err := c.run(ctx, command{name: "guest-fsfreeze-status", late: true, result: &s})
 	return s == "frozen", err
 }
 
-// program is one that runs in the guest.
+// program is a program that the agent has started in the VM.
 type program struct {
 	path string
 	pid  int
@@ -88,7 +88,7 @@ func (c *Client) start(ctx context.Context, path string, args ...string) (progra
 	return program{path, started.PID}, err
 }
 
-// wait returns when the program has ended, or that cannot be told.
+// wait returns when the program has ended, or when its end cannot be found out.
 func (c *Client) wait(ctx context.Context, p program) (ended bool, err error) {
 	for wait := 10 * time.Millisecond; ; wait *= 2 {
 		if bounded.Sleep(ctx, wait) != nil {
@@ -121,7 +121,7 @@ func (c *Client) exited(ctx context.Context, pid int) (e exit, err error) {
 // systems are frozen.
 const notNow = "CommandNotFound"
 
-// Shutdown has the guest shut itself down: mode is "powerdown", "reboot" or "halt". It returns when
+// Shutdown has the VM shut itself down: mode is "powerdown", "reboot" or "halt". It returns when
 // the agent has taken the command; the agent answers only if it refuses.
 func (c *Client) Shutdown(ctx context.Context, mode string) error {
 	return c.run(ctx, command{name: "guest-shutdown", args: func() any { return map[string]string{"mode": mode} }, mute: time.Second})

@@ -9,7 +9,7 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// This file runs an administrator's command in the guest. The agent starts the command, collects its
+// This file runs an administrator's command in the VM. The agent starts the command, collects its
 // output, and gives output and status to the first caller that asks after its end. Then it forgets
 // the command. So a start is repeated only after a refusal, and a lost answer is never replaced.
 
@@ -25,7 +25,8 @@ const (
 	// answerLimit is how long an agent that lives may take for a command's input or output, and how
 	// long it may be silent or frozen.
 	answerLimit = time.Minute
-	// slowestPoll is the longest time between two questions. The agent logs each in the guest.
+	// slowestPoll is the longest time between two polls for a command's end. The agent logs each
+	// poll in the VM.
 	slowestPoll = 2 * time.Second
 )
 
@@ -41,14 +42,14 @@ var (
 
 // Process is a command that the agent has started.
 type Process struct {
-	PID    int // in the guest
+	PID    int // in the VM
 	client *Client
 }
 
 // Result is how a command has ended.
 type Result struct {
 	Exitcode int64
-	Signal   int64  // that has ended it, or the exception in Windows; 0 for none
+	Signal   int64  // the signal that ended it, or the exception in Windows; 0 for none
 	Stdout   []byte `json:"out-data"`
 	Stderr   []byte `json:"err-data"`
 }
@@ -90,7 +91,7 @@ func (c *Client) awaitThaw(ctx context.Context) error {
 		ask, cancel := context.WithTimeout(ctx, 3*lifeLimit)
 		frozen, err := c.Frozen(ask)
 		cancel()
-		if _, isRefused := errors.AsType[*Error](err); isRefused { // this agent may not freeze
+		if _, isRefused := errors.AsType[*Error](err); isRefused { // this agent is not allowed to freeze
 			return nil
 		}
 		if err != nil || !frozen {
@@ -104,7 +105,7 @@ func (c *Client) awaitThaw(ctx context.Context) error {
 }
 
 // yieldPrecedence takes the priority of [Client.Precede] from the agent until restore is called. A
-// command would inherit that priority, and take the processors from the guest's services.
+// command would inherit that priority, and take the processors from the VM's services.
 func (c *Client) yieldPrecedence(ctx context.Context) (restore func()) {
 	ask, cancel := context.WithTimeout(ctx, lifeLimit)
 	defer cancel()

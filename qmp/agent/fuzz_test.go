@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzRead: whatever a guest sends, the reply after the next line break is found.
+// FuzzRead: whatever a VM sends, the reply after the next line break is found.
 func FuzzRead(f *testing.F) {
 	for _, s := range []string{
 		"", "\n", "\xff\n", `{"return": {}}` + "\n", `{"error": {"class": "GenericError", "desc": "x"}}`, `{"return": null}` + "\n" + `{"error": null}`,

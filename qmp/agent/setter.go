@@ -10,29 +10,29 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// setter is a program in the guest that is told the host's time, and sets the clock forward to it
-// at once. Any other program would have to be started first. The agent speaks to it through two
+// setter is a program in the VM that is given the host's time, and sets the clock forward to it at
+// once. Any other program would have to be started first. The agent talks to the setter through two
 // files in /proc. Questions go into a pipe. Answers are appended to a file in memory, because the
-// agent logs an error in the guest's journal whenever it reads from an empty pipe.
+// agent logs an error in the VM's journal whenever it reads from an empty pipe.
 type setter struct {
 	pid     int
-	in, out int64     // the agent's handles, 0: it is not ready
+	in, out int64     // the agent's file handles; 0 while the setter is not ready
 	told    uint32    // number of the last question
-	used    time.Time // when that was
+	used    time.Time // when the last question was sent
 }
 
 // timex is what perl passes to adjtimex(2): the mode ADJ_SETOFFSET, with seconds and microseconds.
 // The kernel adds them to the clock in one step. A program that reads the clock and then sets it,
-// as date does, takes from the clock what has passed in between, which can be a fifth of a second
-// in a busy guest.
+// as date does, takes from the clock the time that has passed in between, which can be a fifth of a
+// second in a busy VM.
 const timex = `pack("Lx68qqx120",0x100,@_)`
 
-// The setter's parts, for perl. Numbers and layouts are those of 64-bit programs on x86. It ends if
-// it cannot set the clock, or after a minute without a word. The agent gets its precedence, see
-// [Client.Precede].
+// The setter's parts, for perl. Numbers and layouts are those of 64-bit programs on x86. The setter
+// ends if it cannot set the clock, or after a minute without a question. The agent gets its
+// priority, see [Client.Precede].
 //
-// It reads its number and a time, each in seconds and microseconds, and answers with the number and
-// the clock before it was set.
+// The setter reads a question's number and a time in seconds and microseconds, and answers with the
+// number and the clock before it was set.
 const (
 	ahead = `$0="colod-clock";exit 1 if length(pack("l!",0))!=8;` +
 		`sub ahead{syscall(159,` + timex + `)<0&&exit 1}` + // adjtimex
@@ -48,21 +48,21 @@ const (
 )
 
 const (
-	setterIdle  = 30 * time.Second // half of the time after which it ends
-	setterSlow  = time.Second      // without an answer: it may have ended
-	setterAgain = 10 * time.Minute // between two tries where there is none
+	setterIdle  = 30 * time.Second // half of the time after which an idle setter ends
+	setterSlow  = time.Second      // after so long without an answer, the setter may have ended
+	setterAgain = 10 * time.Minute // between two tries to start a setter
 )
 
-// ErrUnattended says that no program in the guest waits to set the clock.
+// ErrUnattended says that no program in the VM waits to set the clock.
 var ErrUnattended = errors.New("no program is waiting to set the VM's clock")
 
-// attends reports whether there is a setter that can be told of a correction.
+// attends reports whether there is a setter that can take a correction.
 func (s *setter) attends() bool { return s != nil && s.in != 0 }
 
-// Attend has a program in the guest wait to set the clock for [Client.Follow]. That is worth its
-// start only if corrections are frequent. It returns at once, and has to be called again until the
-// program is ready. It reports false for guests without such a program: it needs perl for 64-bit
-// x86.
+// Attend starts the setter, a program in the VM that waits to set the clock for [Client.Follow].
+// That is worth its start only if corrections are frequent. Attend returns at once, and has to be
+// called again until the program is ready. It reports false for VMs that cannot run the program,
+// which needs perl for 64-bit x86.
 func (c *Client) Attend(ctx context.Context) bool {
 	c.following.Lock()
 	defer c.following.Unlock()
@@ -84,7 +84,7 @@ func (c *Client) Attend(ctx context.Context) bool {
 	open := func(fd int, mode string, handle *int64) error {
 		return c.run(ctx, ready("guest-file-open", map[string]any{"path": fmt.Sprintf("/proc/%d/fd/%d", s.pid, fd), "mode": mode}, handle))
 	}
-	// The second is there last.
+	// The setter opens its descriptors late, and s.in marks it as ready, so s.in is opened last.
 	if open(101, "r", &s.out) == nil && open(100, "r+", &s.in) == nil {
 		s.used = time.Now()
 		return true
@@ -95,14 +95,14 @@ func (c *Client) Attend(ctx context.Context) bool {
 	return c.setter != nil
 }
 
-// ready is a command with its arguments.
+// ready returns a command with fixed arguments.
 func ready(name string, args, result any) command {
 	return command{name: name, args: func() any { return args }, result: result}
 }
 
-// Follow sets the guest's clock to this host's and ahead, but never back. It returns how far the
+// Follow sets the VM's clock to this host's time plus ahead, but never back. It returns how far the
 // clock was behind before, how exact that is, and by how much it was set forward. However late the
-// guest takes that up, or how often, its clock is not further ahead than that. It fails with
+// VM carries that out, and however often, its clock is not further ahead than that. It fails with
 // [ErrUnattended] if there is no program that does it: see [Client.Attend].
 func (c *Client) Follow(ctx context.Context, ahead time.Duration) (lag, within, step time.Duration, err error) {
 	c.following.Lock()
@@ -123,8 +123,8 @@ func (c *Client) Follow(ctx context.Context, ahead time.Duration) (lag, within, 
 	return asked.Round(0).Add(took / 2).Sub(was), took / 2, max(to.Sub(was), 0), nil
 }
 
-// tell has the setter set the clock to a time that is not before it, and returns what it was. After
-// [ErrUnattended] there is no setter.
+// tell has the setter set the clock to the time to, unless the clock is later already, and returns
+// the clock's time before. After [ErrUnattended] there is no setter.
 func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err error) {
 	s := c.setter
 	s.told++
@@ -145,7 +145,7 @@ func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err err
 		return was, err
 	}
 	if no := (*Error)(nil); errors.As(refused[0], &no) {
-		if no.Class != notNow { // an agent that was started since knows nothing of it
+		if no.Class != notNow { // an agent that was restarted does not know the handle
 			c.setter, c.started = nil, time.Time{}
 			return was, ErrUnattended
 		}
@@ -175,11 +175,11 @@ func (c *Client) tell(ctx context.Context, to time.Time) (was time.Time, err err
 	}
 }
 
-// dismiss gives the setter up, which ends by itself.
+// dismiss gives the setter up. The program then ends by itself.
 func (c *Client) dismiss(ctx context.Context) {
 	s := c.setter
 	c.setter, c.started = nil, time.Time{}
 	for _, handle := range []int64{s.in, s.out} {
-		_ = c.run(ctx, ready("guest-file-close", map[string]any{"handle": handle}, nil)) // an agent that was started since has none
+		_ = c.run(ctx, ready("guest-file-close", map[string]any{"handle": handle}, nil)) // an agent that was restarted has no such handle
 	}
 }

@@ -35,7 +35,7 @@ type perlGuest struct {
 	files map[int64]*agentFile
 	next  int64
 
-	failedReads int // the agent logs each in the guest's journal
+	failedReads int // the agent logs each failed read in the VM's journal
 }
 
 // agentFile is a file as the agent has it open, with the buffers of stdio.
@@ -153,7 +153,7 @@ func (f *agentFile) read(count int) (any, error) {
 	return map[string]any{"count": count, "buf-b64": got, "eof": false}, nil
 }
 
-// attended waits until the guest has a setter.
+// attended waits until the VM has a setter.
 func attended(t *testing.T, c *Client) {
 	t.Helper()
 	for !c.setter.attends() {
@@ -187,7 +187,7 @@ func TestTimex(t *testing.T) {
 	}
 }
 
-// TestFollow: a program in the guest sets the clock to what it is told, and not if it is told too
+// TestFollow: a program in the VM sets the clock to what it is told, and not if it is told too
 // late.
 func TestFollow(t *testing.T) {
 	g, c := newPerlGuest(t)
@@ -267,7 +267,7 @@ func TestIdleSetter(t *testing.T) {
 	}
 }
 
-// TestSetterDoesNotGrow: old answers take none of the guest's memory.
+// TestSetterDoesNotGrow: old answers take none of the VM's memory.
 func TestSetterDoesNotGrow(t *testing.T) {
 	g, c := newPerlGuest(t)
 	attended(t, c)

@@ -1,5 +1,5 @@
 // Package agenttest is a fake guest agent for unit tests: a unix socket that speaks as much of the
-// protocol of qemu-ga as a client needs. What a real one does is tested with a real one.
+// protocol of qemu-ga as a client needs. What a real agent does is tested with a real agent.
 package agenttest
 
 import (
@@ -14,8 +14,8 @@ import (
 	"colod/internal/test/conntest"
 )
 
-// Agent answers commands. A nil answer with a nil error is an empty object; [Silent] is none at
-// all.
+// Agent answers commands. A nil answer with a nil error is an empty object; [Silent] is no answer
+// at all.
 type Agent func(name string, args json.RawMessage) (any, error)
 
 // Silent is the answer of an agent that does not answer.
@@ -34,11 +34,12 @@ func Serve(t testing.TB, answer Agent) string {
 }
 
 func refuse(c net.Conn, why string) {
-	desc, _ := json.Marshal(why) // a string always can be
+	desc, _ := json.Marshal(why) // a string can always be marshalled
 	fmt.Fprintf(c, `{"error": {"class": "GenericError", "desc": %s}}`+"\n", desc)
 }
 
-// serve answers on one connection. rest is the beginning of a line that came on the one before.
+// serve answers on one connection. rest is the beginning of a line that came on the connection
+// before.
 func serve(c net.Conn, rest []byte, answer Agent) []byte {
 	r := bufio.NewReader(c)
 	for {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Windows is a guest whose agent answers as QEMU's does in Windows: it starts none of Linux's
+// Windows is a fake VM whose agent answers as QEMU's does in Windows: it starts none of Linux's
 // programs, sets the clock at once, and its file systems stay frozen for ten seconds at most
 // (qga/commands-win32.c, qga/vss-win32/requester.cpp).
 type Windows struct {
-	Off func() // called when the guest is to shut down
+	Off func() // called when the VM is to shut down
 
 	mu     sync.Mutex
 	behind time.Duration
@@ -35,7 +35,7 @@ func (w *Windows) Lapse() {
 	w.lapsed = true
 }
 
-// Answer is the guest's [Agent].
+// Answer is the VM's [Agent].
 func (w *Windows) Answer(name string, args json.RawMessage) (any, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
