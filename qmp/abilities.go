@@ -11,15 +11,15 @@ import (
 	"colod/internal/sys/kvmprobe"
 )
 
-// Abilities are what a QEMU on this host can make a guest of.
+// Abilities are the machine types and CPU models that a QEMU on this host can give a VM.
 type Abilities struct {
-	Machines []string // types, and their short names
+	Machines []string // machine types, and their aliases
 	CPUs     []CPUModel
 	// SpeculationFlags are the flags against speculation attacks that a VM can have here.
 	SpeculationFlags []string
 }
 
-// CPUModel is a model of QEMU's. A guest gets it without the features that the host lacks.
+// CPUModel is one of QEMU's CPU models. A VM gets it without the features that the host lacks.
 type CPUModel struct {
 	Name  string
 	Lacks []string
@@ -28,7 +28,7 @@ type CPUModel struct {
 // HasMachine reports whether QEMU has a machine type of that name.
 func (a *Abilities) HasMachine(name string) bool { return slices.Contains(a.Machines, name) }
 
-// Lacking returns the features that a guest with this CPU model would not have; ok is false for a
+// Lacking returns the features that a VM with this CPU model would not have; ok is false for a
 // model that QEMU does not know.
 func (a *Abilities) Lacking(model string) (features []string, ok bool) {
 	i := slices.IndexFunc(a.CPUs, func(c CPUModel) bool { return c.Name == model })
@@ -38,8 +38,8 @@ func (a *Abilities) Lacking(model string) (features []string, ok bool) {
 	return a.CPUs[i].Lacks, true
 }
 
-// FindAbilities asks QEMU, which knows them from its own list and, with KVM, from the host's
-// processor.
+// FindAbilities asks QEMU for its abilities. QEMU knows them from its own list and, with KVM, from
+// the host's processor.
 func FindAbilities(ctx context.Context, binary string, accel Accel) (*Abilities, error) {
 	fail := func(err error) (*Abilities, error) { return nil, fmt.Errorf("ask QEMU what it can run: %w", err) }
 	path, err := lookBinary(binary)
@@ -87,21 +87,22 @@ func FindAbilities(ctx context.Context, binary string, accel Accel) (*Abilities,
 	return a, nil
 }
 
-// HostAbilities are those with each accelerator that works here: a guest may get any of them.
+// HostAbilities returns QEMU's abilities with each accelerator that works here: a VM may get any of
+// these accelerators.
 func HostAbilities(ctx context.Context, binary string) (all []*Abilities) {
 	for _, accel := range []Accel{TCG, KVM} {
 		if accel == KVM && kvmprobe.Check() != nil {
 			continue
 		}
-		if a, err := FindAbilities(ctx, binary, accel); err == nil { // else no guest runs with it
+		if a, err := FindAbilities(ctx, binary, accel); err == nil { // else no VM runs with it
 			all = append(all, a)
 		}
 	}
 	return all
 }
 
-// GuestCPUs are those of the named CPU models that a guest can have with all their features,
-// whatever accelerator it gets. A name may add features that Haswell has, as in Westmere,+avx.
+// GuestCPUs are those of the named CPU models that a VM can have with all their features, whatever
+// accelerator it gets. A name may add features that Haswell has, as in Westmere,+avx.
 func GuestCPUs(all []*Abilities, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool {
 		return slices.ContainsFunc(all, func(a *Abilities) bool {

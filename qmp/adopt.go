@@ -15,12 +15,13 @@ import (
 	"colod/internal/sys/netconn"
 )
 
-// Adopt takes over a running VM after colod was restarted. at is the VM's run directory, or the QMP
-// socket of a VM that colod did not start (it then has no second monitor for emergencies).
+// Adopt takes over a running QEMU after colod was restarted. at is QEMU's run directory, or the QMP
+// socket of a QEMU that colod did not start (it then has no second monitor for emergencies).
 //
-// The process adopted is the one that listens on the socket and answers there, by the kernel's word
-// (SO_PEERCRED): a number in a file is never trusted. [ErrNoVM] means that nothing runs there;
-// what it left has been removed then. [ErrNoReply] means that a process is there but hangs.
+// The process adopted is the one that listens on the socket and answers there, as the kernel
+// reports (SO_PEERCRED): a process ID in a file is never trusted. [ErrNoVM] means that nothing runs
+// there; the files that QEMU left have then been removed. [ErrNoReply] means that a process is
+// there but hangs.
 func Adopt(ctx context.Context, at string) (*VM, error) {
 	fail := func(err error) (*VM, error) { return nil, fmt.Errorf("adopt VM at %s: %w", at, err) }
 	st, err := os.Stat(at)
@@ -54,7 +55,7 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 			return fail(errors.Join(ErrNoVM, cleanRunDir(at)))
 		}
 		cfg.Name, cfg.Tap = reg.Name, reg.Tap
-		started = reg.alive // the last colod may have died while it launched it: it opens its socket when it gets there
+		started = reg.alive // the previous colod may have died during the launch, before QEMU opened its socket
 	}
 	v, err := attach(ctx, cfg, reg, nil, started)
 	switch {
@@ -63,7 +64,7 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 	case err != nil:
 		return fail(err)
 	}
-	if reg.Paused { // a paused guest would be taken for one that was migrated away
+	if reg.Paused { // a paused VM would be taken for one that was migrated away
 		err, v.reg.Paused = v.goOn(ctx), false
 	}
 	if err == nil && (reg.found || reg.Paused) {
@@ -76,12 +77,13 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 	return v, nil
 }
 
-// forkTime is how long after a registry was written the process may not have begun with its command
-// line.
+// forkTime is how long after the registry file was written the new process may not yet show QEMU's
+// command line.
 const forkTime = 2 * time.Second
 
-// EndStale kills the VM registered in a run directory, if the very same process still runs, and
-// cleans the directory: for a VM that hangs and cannot be adopted. No VM there is no error.
+// EndStale kills the QEMU registered in a run directory, if the very same process still runs, and
+// cleans the directory: for a QEMU that hangs and cannot be adopted. A directory without a QEMU is
+// no error.
 func EndStale(ctx context.Context, runDir string) error {
 	fail := func(err error) error { return fmt.Errorf("end stale QEMU in %s: %w", runDir, err) }
 	reg, err := readRegistry(runDir)
@@ -101,7 +103,7 @@ func EndStale(ctx context.Context, runDir string) error {
 		}
 		defer proc.release()
 		if reg.Start != 0 && !reg.alive() {
-			return fail(cleanRunDir(runDir)) // ended between the two looks
+			return fail(cleanRunDir(runDir)) // QEMU ended between the two checks
 		}
 		if err := proc.kill(); err != nil {
 			return fail(err)

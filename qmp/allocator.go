@@ -13,10 +13,10 @@ var jemallocDirs = []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64", "/usr/lib
 // Jemalloc returns the path of jemalloc's library on this host, "" if there is none.
 //
 // Whenever its RCU thread has nothing to do, QEMU has the C library give free memory back to the
-// kernel (malloc_trim, util/rcu.c). After a checkpoint that is soon, and the next one takes the
-// memory again, page by page. With another allocator there is nothing to give back. Stop of an idle
-// guest in epochs of 5 to 20 ms, medians of ours, emulated: 15 and 4.5 ms with QEMU 11.1.3, 4.1 and
-// 3.1 ms with 10.0.13; no difference with 7.2.
+// kernel (malloc_trim, util/rcu.c). After a checkpoint that happens soon, and the next checkpoint
+// takes the memory again, page by page. With another allocator there is nothing to give back. The
+// median pause of an idle, emulated VM in epochs of 5 to 20 ms, without and with jemalloc: 15 and
+// 4.5 ms with QEMU 11.1.3, 4.1 and 3.1 ms with 10.0.13; no difference with 7.2.
 func Jemalloc() string { return findJemalloc(jemallocDirs) }
 
 func findJemalloc(dirs []string) string {

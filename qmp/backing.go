@@ -18,7 +18,7 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// maxBacking is how many images may be behind one.
+// maxBacking is the longest chain of backing files that is followed.
 const maxBacking = 16
 
 // BackingList is a directory that lists, for each qcow2 image, the backing files that QEMU and
@@ -34,7 +34,7 @@ type backingEntry struct {
 }
 
 // Allowed returns the backing files of a qcow2 image, as far as they are listed. The error names
-// the first one that is not. Files among private are never allowed.
+// the first file that is not listed. Files among private are never allowed.
 func (l BackingList) Allowed(image string, private []string) ([]string, error) {
 	if st, err := os.Stat(image); err != nil || !st.Mode().IsRegular() {
 		return nil, nil //nolint:nilerr // the caller reports a missing image
@@ -52,7 +52,7 @@ func (l BackingList) Allowed(image string, private []string) ([]string, error) {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		if whole { // otherwise QEMU cannot open the image, for example until a file system is mounted
-			// A full state_dir must not keep the guest from starting. The next start tries again.
+			// A full state_dir must not keep the VM from starting. The next start tries again.
 			_ = l.store(file, backingEntry{image, chain})
 		}
 		return chain, nil
@@ -133,7 +133,7 @@ func (c *VMConfig) vmdkFiles(path string, depth int) (all []string) {
 	if bytes.HasPrefix(text, []byte("KDMV")) {
 		text = text[min(len(text), 512):] // the descriptor follows the header
 	}
-	text, _, _ = bytes.Cut(text, []byte{0}) // a guest's data may follow it
+	text, _, _ = bytes.Cut(text, []byte{0}) // the VM's data may follow the descriptor
 	parent := ""
 	for _, m := range vmdkNames().FindAllSubmatch(text, -1) {
 		name := string(m[2])
@@ -176,8 +176,8 @@ func backingFile(path string) (next, format string) {
 	return filepath.Clean(next), backingFormat(f)
 }
 
-// backingName is what the header of an image says; "" if it names no other. The layout is that of
-// QEMU's docs/interop/qcow2.txt.
+// backingName returns the name of the backing file in a qcow2 image's header; "" if there is none.
+// The layout is that of QEMU's docs/interop/qcow2.txt.
 func backingName(f io.ReaderAt) string {
 	var h [20]byte
 	if _, err := f.ReadAt(h[:], 0); err != nil || !bytes.HasPrefix(h[:], []byte("QFI\xfb")) {

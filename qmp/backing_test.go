@@ -21,8 +21,7 @@ func writeOverlay(t *testing.T, path, backing, format string) {
 	}
 }
 
-// TestGuestWrittenHeader: a qcow2 header opens nothing in a file whose first bytes the guest
-// writes.
+// TestGuestWrittenHeader: a qcow2 header opens nothing in a file whose first bytes the VM writes.
 func TestGuestWrittenHeader(t *testing.T) {
 	dir := t.TempDir()
 	own, key, top := filepath.Join(dir, "own"), filepath.Join(dir, "key"), filepath.Join(dir, "top.qcow2")

@@ -15,29 +15,28 @@ import (
 	"colod/internal/util/coarse"
 )
 
-// A secondary's QEMU keeps the last checkpoint in a cache as large as the guest's memory. At a
-// takeover it frees the cache while the guest is paused (colo_release_ram_cache in
-// migration/ram.c). That takes about 100 ms per GiB in small pages, and a tenth of it in huge
-// pages. QEMU does not ask for huge pages there, so it gets them only on hosts that always give
-// them. MADV_COLLAPSE makes them whatever the host's setting is. It needs Linux 6.1 and
-// CAP_SYS_NICE.
+// A secondary's QEMU keeps the last checkpoint in a cache as large as the VM's memory. At a
+// takeover it frees the cache while the VM is paused (colo_release_ram_cache in migration/ram.c).
+// That takes about 100 ms per GiB in small pages, and a tenth of that time in huge pages. QEMU does
+// not ask for huge pages there, so it gets them only on hosts that always give them. MADV_COLLAPSE
+// makes huge pages whatever the host's setting is. It needs Linux 6.1 and CAP_SYS_NICE.
 const (
 	hugePage = 2 << 20
-	// collapseLeast is how many small pages of a huge one must be in use. Fewer are quick to free,
-	// and a huge page would waste memory.
+	// collapseLeast is how many small pages of a huge page must be in use for it to be collapsed.
+	// Fewer are quick to free, and a huge page would waste memory.
 	collapseLeast = 64
 	// collapseGrowth is how much QEMU must have grown before the cache is examined again.
 	collapseGrowth = 16 << 20
-	// collapseRetry is the longest time until it is examined anyway, if a page was busy or the host
-	// had no huge one.
+	// collapseRetry is the longest time until the cache is examined anyway, if a page was busy or
+	// the host had no huge page.
 	collapseRetry = time.Minute
 	collapseEvery = time.Second
-	// collapseRest is the pause after a collapse, as a multiple of its length. QEMU's page faults
-	// wait for it.
+	// collapseRest is the pause after a collapse, as a multiple of the collapse's duration. QEMU's
+	// page faults wait for a collapse.
 	collapseRest = 3
 )
 
-// checkpointCache is the cache in a secondary's process.
+// checkpointCache is the checkpoint cache in a secondary's QEMU.
 type checkpointCache struct {
 	pid     int
 	process int // a pidfd
@@ -60,7 +59,7 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 	}
 	defer pagemap.Close()
 	c := checkpointCache{pid: r.pid, process: process, pagemap: pagemap, huge: map[int64]bool{}}
-	var examined int64 // QEMU's size at that time
+	var examined int64 // QEMU's resident size when the cache was last examined
 	var retry time.Time
 	backOff := collapseEvery
 	for bounded.Sleep(ctx, coarse.Shorten(collapseEvery)) == nil {
@@ -85,8 +84,8 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 }
 
 // findCaches returns the parts of QEMU's memory that may be the cache. The kernel merges the cache
-// with a mapping of any size before it, such as the checkpoint's buffer. A guard page follows it,
-// so it is the end.
+// with a mapping of any size before it, such as the checkpoint's buffer. A guard page follows the
+// cache, so the cache is the end of the merged mapping.
 func (r *RAM) findCaches(mappings []mapping) (caches []mapping) {
 	for _, m := range mappings {
 		if isGuest := m.start <= r.at && r.at < m.end; m.anonymous && !isGuest && m.end-m.start >= r.size {
@@ -105,7 +104,7 @@ func (c *checkpointCache) readResidentSize() int64 {
 }
 
 // collapseMapping makes huge pages of the used parts of m. missed says that the host could not do
-// it for some.
+// it for some parts.
 func (c *checkpointCache) collapseMapping(ctx context.Context, m mapping, busy func() bool) (missed bool, err error) {
 	for at := (m.start + hugePage - 1) &^ (hugePage - 1); at+hugePage <= m.end && ctx.Err() == nil; at += hugePage {
 		if c.huge[at] || c.countPresent(at) < collapseLeast {

@@ -20,8 +20,8 @@ func (v *VM) CardTaps(ctx context.Context) (map[string]string, error) {
 	}), nil
 }
 
-// cardTaps reads the answer to "info network": a line per card, and behind it one for what it is
-// on. byFD is the tap of a descriptor that QEMU was given.
+// cardTaps reads the answer to "info network": a line per card, and after it a line for the card's
+// backend. byFD returns the tap of a file descriptor that QEMU was given.
 func cardTaps(text string, byFD func(fd string) string) map[string]string {
 	taps := map[string]string{}
 	card := ""
@@ -52,7 +52,7 @@ func cardTaps(text string, byFD func(fd string) string) map[string]string {
 	return taps
 }
 
-// tapOf is the tap of a descriptor, by what /proc says of it.
+// tapOf returns the tap of a file descriptor, from its fdinfo file in /proc.
 func tapOf(fdinfo string) string {
 	for line := range strings.Lines(fdinfo) {
 		if f := strings.Fields(line); len(f) == 2 && f[0] == "iff:" {

@@ -9,11 +9,11 @@ import (
 	"strconv"
 )
 
-// MaxCDROMs bounds the CDs of a guest.
+// MaxCDROMs bounds the CDs of a VM.
 const MaxCDROMs = 8
 
-// cdromSlot is that of the CDs' controller on the PCI bus: far from those that QEMU gives to other
-// devices, which therefore keep their places when a guest gets its first CD.
+// cdromSlot is the slot of the CDs' controller on the PCI bus: far from the slots that QEMU gives
+// to other devices, which therefore keep their places when a VM gets its first CD.
 const cdromSlot = "0x1e"
 
 // CDROMArgs are QEMU's arguments for CDs with these images, which nobody writes.
@@ -28,9 +28,9 @@ func CDROMArgs(images []string) []string {
 	for i, path := range images {
 		name, err := json.Marshal(path)
 		if err != nil {
-			panic(err) // a string always can be
+			panic(err) // a string can always be marshalled
 		}
-		// Without locks: a copy of the guest on this host reads the same file.
+		// Without locks: a copy of the VM on this host reads the same file.
 		node := fmt.Sprintf(`{"driver":"raw","node-name":%q,"read-only":true,"file":{"driver":"file","filename":%s,"read-only":true,"locking":"off"}}`,
 			CDROMNode(i), name)
 		a = append(a, "-blockdev", node, "-device", fmt.Sprintf("scsi-cd,id=cdrom%d,bus=cdroms.0,scsi-id=%d,drive=%s", i, i, CDROMNode(i)))
@@ -38,10 +38,10 @@ func CDROMArgs(images []string) []string {
 	return a
 }
 
-// CDROMNode is the block node that the guest's CD i is on.
+// CDROMNode is the block node that the VM's CD i is on.
 func CDROMNode(i int) string { return "colod-cdrom" + strconv.Itoa(i) }
 
-// HostFileError is why a file of this host cannot be used for a guest.
+// HostFileError is why a file of this host cannot be used for a VM.
 type HostFileError struct{ What, Cure string }
 
 func (e *HostFileError) Error() string { return e.What + ": " + e.Cure }

@@ -10,21 +10,23 @@ import (
 )
 
 const (
-	// idleDelay is QEMU's own checkpoint period in ms, so long that only we decide.
+	// idleDelay is QEMU's own checkpoint period in ms, so long that only colod triggers
+	// checkpoints.
 	idleDelay = 10_000_000
-	// maxBandwidth of the first copy in bytes/s: QEMU's default of 128 MiB/s does limit it.
+	// maxBandwidth of the first copy in bytes/s: QEMU's default of 128 MiB/s would slow the copy
+	// down.
 	maxBandwidth = 10 << 30
 	pollInterval = 5 * time.Millisecond
-	// progressInterval is the time between two looks at a first copy while the guest runs. Each
-	// takes QEMU's main lock, and on a busy host the processor, from the guest. The end of the copy
-	// is told by an event.
+	// progressInterval is the time between two looks at a first copy while the VM runs. Each look
+	// takes QEMU's main lock, and on a busy host the processor, from the VM. The end of the copy is
+	// reported by an event.
 	progressInterval = 250 * time.Millisecond
-	// hangAfter is how long the main loop may be silent before LostHeartbeat takes it for stuck on
-	// a frozen peer. Replies take less than 1 ms.
+	// hangAfter is how long QEMU's main loop may be silent before LostHeartbeat takes it for stuck
+	// on a frozen peer. Replies take less than 1 ms.
 	hangAfter = 250 * time.Millisecond
 )
 
-// PrepareSecondary makes a VM launched with incoming listen for the primary's state on the unix
+// PrepareSecondary makes a QEMU launched with incoming listen for the primary's state on the unix
 // socket at sock, which must not exist. Each generation needs a new path.
 func (v *VM) PrepareSecondary(ctx context.Context, sock string) error {
 	return v.PrepareSecondaryAt(ctx, "unix:"+sock)
@@ -37,8 +39,8 @@ func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
 	if err := v.setColoCapabilities(ctx); err != nil {
 		return fmt.Errorf("prepare secondary: %w", err)
 	}
-	// A takeover must not make QEMU send announcements (RARP) of its own: what the guest's NIC
-	// sends is compared, and the address is announced by the node.
+	// A takeover must not make QEMU send announcements (RARP) of its own: what the VM's NIC sends
+	// is compared, and the address is announced by the host.
 	if err := v.mon.Run(ctx, "migrate-set-parameters", map[string]int{"announce-rounds": 0}, nil); err != nil {
 		return fmt.Errorf("prepare secondary: %w", err)
 	}
@@ -48,9 +50,9 @@ func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
 	return nil
 }
 
-// setColoCapabilities turns x-colo on. QEMU 11 refuses it without return-path; 7.2, 10.0 and 10.2
-// fail with it (their source reads COLO's messages as return path messages). So the refusal
-// decides, not the version.
+// setColoCapabilities turns x-colo on. QEMU 11 refuses x-colo without return-path; 7.2, 10.0 and
+// 10.2 fail with return-path (their source reads COLO's messages as return path messages). So the
+// refusal decides, not the version.
 func (v *VM) setColoCapabilities(ctx context.Context) error {
 	err := v.setCapabilities(ctx, true, false)
 	if IsRefusedWith(err, "return-path") {
@@ -67,8 +69,8 @@ type capability struct {
 	State      bool   `json:"state"`
 }
 
-// TellMigrations makes QEMU send MIGRATION events, by which somebody else's migration is known. A
-// VM that is just being copied refuses.
+// TellMigrations makes QEMU send MIGRATION events, by which somebody else's migration is known.
+// QEMU refuses while it is copying the VM.
 func (v *VM) TellMigrations(ctx context.Context) error {
 	return v.setCapability(ctx, capability{"events", true})
 }
@@ -78,8 +80,8 @@ func (v *VM) setCapability(ctx context.Context, caps ...capability) error {
 }
 
 func (v *VM) setCapabilities(ctx context.Context, on, returnPath bool) error {
-	// MIGRATION events tell of somebody else's migration. Within COLO there can be none, and each
-	// checkpoint would make an event (MIGRATION_PASS) while the guest stands still.
+	// MIGRATION events report somebody else's migration. Within COLO there can be none, and each
+	// checkpoint would make an event (MIGRATION_PASS) while the VM is paused.
 	caps := []capability{{"x-colo", on}, {"events", !on}, {"auto-converge", on}}
 	if returnPath {
 		caps = append(caps, capability{"return-path", on})
@@ -87,9 +89,10 @@ func (v *VM) setCapabilities(ctx context.Context, on, returnPath bool) error {
 	return v.setCapability(ctx, caps...)
 }
 
-// ForgetColo turns off what a VM that has left COLO would do at its next migration: QEMU keeps its
-// capabilities, and whoever migrates the guest then, by hand or with libvirt, would begin COLO
-// again. It has QEMU tell of such migrations. [VM.StartColo] and [VM.PrepareSecondary] turn it on.
+// ForgetColo turns off what a QEMU that has left COLO would do at its next migration: QEMU keeps
+// its capabilities, and whoever migrates the VM then, by hand or with libvirt, would begin COLO
+// again. It has QEMU report such migrations. [VM.StartColo] and [VM.PrepareSecondary] turn COLO on
+// again.
 func (v *VM) ForgetColo(ctx context.Context) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -100,11 +103,11 @@ func (v *VM) ForgetColo(ctx context.Context) error {
 }
 
 // StartColo copies the state to the secondary behind the unix socket at sock (the state relay's)
-// and returns when the pair runs in COLO: resumed is the stamp of the primary's RESUME event, from
-// which on both guests have the same state. The guest runs during the copy.
+// and returns when both copies run in COLO: resumed is the timestamp of the primary's RESUME event,
+// at which both copies have the same state. The VM runs during the copy.
 //
-// After an error the guest runs on outside COLO, as far as QEMU answers. [ErrColoBroken] means that
-// this QEMU will never do it; a *[MigrationError] that it may be tried again.
+// After an error the VM keeps running outside COLO, as far as QEMU answers. [ErrColoBroken] means
+// that this QEMU will never run COLO; a *[MigrationError] that the start may be tried again.
 func (v *VM) StartColo(ctx context.Context, sock string) (resumed time.Time, err error) {
 	return v.StartColoAt(ctx, "unix:"+sock)
 }
@@ -158,7 +161,7 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 		switch m.Status {
 		case "colo":
 			// The STOP that ends the copy was sent before this status, so a RESUME that is the last
-			// of them is the one that starts both guests.
+			// of these events is the one that starts both copies.
 			if run.resumed() {
 				if err := v.endThrottle(ctx); err != nil {
 					return fail(err)
@@ -195,7 +198,7 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 	}
 }
 
-// leaveColo brings the guest back to an unprotected life after a start that failed.
+// leaveColo lets the VM run unprotected again after a start that failed.
 func (v *VM) leaveColo() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
@@ -241,9 +244,9 @@ func (v *VM) leaveColo() error {
 }
 
 // TriggerCheckpoint asks a primary in COLO for a checkpoint and returns at once. The events STOP
-// and RESUME of both sides tell of its progress; done is RESUME here. QEMU swallows a trigger sent
-// while a checkpoint is under way: send one at a time, and again after RESUME if anything came up
-// since.
+// and RESUME of both sides report its progress; the primary's RESUME means that it is done. QEMU
+// swallows a trigger sent while a checkpoint is under way: send one at a time, and again after
+// RESUME if anything came up since.
 func (v *VM) TriggerCheckpoint(ctx context.Context) error {
 	if err := v.mon.Run(ctx, triggerCommand, triggerArgs, nil); err != nil {
 		return fmt.Errorf("trigger checkpoint: %w", err)
@@ -279,17 +282,17 @@ func (v *VM) FireCheckpoint(done func(error)) bool {
 
 // Checkpoint is one checkpoint as the primary saw it.
 type Checkpoint struct {
-	Triggered time.Time // just before the trigger was sent, our clock
-	Stopped   time.Time // stamp of STOP, QEMU's clock
-	Resumed   time.Time // stamp of RESUME, QEMU's clock
+	Triggered time.Time // just before the trigger was sent, by colod's clock
+	Stopped   time.Time // timestamp of STOP, by QEMU's clock
+	Resumed   time.Time // timestamp of RESUME, by QEMU's clock
 }
 
-// Pause is how long the guest stood still.
+// Pause is how long the VM was paused.
 func (c Checkpoint) Pause() time.Duration { return c.Resumed.Sub(c.Stopped) }
 
 // Checkpoint takes one checkpoint and waits for its end, also while another one is under way.
-// [ErrColoExit] means that it failed because the secondary or the stream is lost: the guest may be
-// stopped; [VM.LostHeartbeat] brings it back.
+// [ErrColoExit] means that it failed because the secondary or the stream is lost: the VM may be
+// stopped; [VM.LostHeartbeat] resumes it.
 func (v *VM) Checkpoint(ctx context.Context) (Checkpoint, error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -331,12 +334,12 @@ func (v *VM) Checkpoint(ctx context.Context) (Checkpoint, error) {
 	}
 }
 
-// LostHeartbeat ends COLO on this side because the other one is lost, and returns when the guest
-// runs: a secondary takes over from its own present state, a primary goes on. resumed is the stamp
-// of the RESUME event; zero if the VM was not in COLO and nothing had to be done.
+// LostHeartbeat ends COLO on this side because the other side is lost, and returns when the VM
+// runs: a secondary takes over from its own present state, a primary keeps running. resumed is the
+// timestamp of the RESUME event; zero if QEMU was not in COLO and nothing had to be done.
 //
-// It fences nobody: the caller must own the record and have cut the state relay before. As a second
-// line, a main loop that does not answer is freed by an out-of-band yank of the stream.
+// It fences nobody: the caller must hold the ownership record and have cut the state relay before.
+// As a fallback, a main loop that does not answer is freed by an out-of-band yank of the stream.
 func (v *VM) LostHeartbeat(ctx context.Context) (resumed time.Time, err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -359,8 +362,9 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 		if !errors.As(err, &e) || e.Cause != nil {
 			return fail(err)
 		}
-		// QEMU refuses it outside COLO, and while it is carrying out an earlier one (in words that
-		// differ between versions). In both cases what counts is that the guest runs in the end.
+		// QEMU refuses the command outside COLO, and while it is carrying out an earlier request
+		// (in words that differ between versions). In both cases what counts is that the VM runs in
+		// the end.
 		c, err := v.QueryColo(ctx)
 		if err != nil {
 			return fail(err)
@@ -377,10 +381,10 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	var run runState
-	asked := false // to start a guest that stood still
+	asked := false // QEMU was asked to resume a paused VM
 	for {
-		// QEMU first stops the guest if it runs, then leaves COLO, then starts it. So: out of COLO
-		// and running means done, and the RESUME of it, sent before that status, is in our queue.
+		// QEMU first stops the VM if it runs, then leaves COLO, then starts it. So: out of COLO and
+		// running means done, and its RESUME event, sent before that status, is in our queue.
 		c, err := v.QueryColo(ctx)
 		if err != nil {
 			return fail(err)
@@ -397,9 +401,9 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 			case s.Running:
 				return fail(fmt.Errorf("the VM runs without a RESUME event: %w", ev.Err()))
 			case s.Status == "io-error" && (run.last != "" || asked):
-				return run.at, nil // it is free, and waits for its own disk
+				return run.at, nil // the VM has left COLO, and waits for its own disk
 			case (s.Status == "paused" || s.Status == "io-error") && run.last == "" && !asked:
-				// It stood still before. QEMU 7.2 starts it all the same; another one may not.
+				// The VM was paused before. QEMU 7.2 resumes it anyway; another version may not.
 				asked = true
 				if err := v.Cont(ctx); err != nil {
 					return fail(err)
@@ -423,7 +427,8 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 	}
 }
 
-// sendLostHeartbeat sends the command; if QEMU does not answer soon, it yanks the stream meanwhile.
+// sendLostHeartbeat sends x-colo-lost-heartbeat; if QEMU does not answer soon, it yanks the stream
+// meanwhile.
 func (v *VM) sendLostHeartbeat(ctx context.Context) error {
 	res := make(chan error, 1)
 	go func() { res <- v.mon.Run(ctx, "x-colo-lost-heartbeat", nil, nil) }()

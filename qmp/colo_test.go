@@ -12,7 +12,7 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// scripted is a VM whose monitor is a script; its process is a sleep.
+// scripted is a [VM] whose monitor is a script; its process is a sleep.
 func scripted(t *testing.T, script string) *VM {
 	t.Helper()
 	return vmOver(t, dialScript(t, script))
@@ -32,7 +32,7 @@ func vmOver(t *testing.T, m *Monitor) *VM {
 	return &VM{proc: p, mon: m, reg: registry{Name: "guest1"}}
 }
 
-// QEMU up to 10.2 accepts return-path with x-colo, and then fails to copy the guest.
+// QEMU up to 10.2 accepts return-path with x-colo, and then fails to copy the VM.
 func TestPrepareSecondary(t *testing.T) {
 	for _, version := range []Version{{Major: 7, Minor: 2, Micro: 22}, {Major: 10, Minor: 0, Micro: 13}, {Major: 10, Minor: 2, Micro: 2}} {
 		v := scripted(t, `
@@ -111,7 +111,7 @@ func TestStartColo(t *testing.T) {
 	}
 }
 
-// The status is colo before the guests run: only RESUME ends the start.
+// The status is colo before the two copies run: only RESUME ends the start.
 func TestStartColoWaitsForResume(t *testing.T) {
 	queries := 0
 	path := qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
@@ -140,7 +140,7 @@ func TestStartColoWaitsForResume(t *testing.T) {
 	}
 }
 
-// A copy takes minutes, and each question takes QEMU's main lock from the guest.
+// A copy takes minutes, and each question takes QEMU's main lock from the VM.
 func TestStartColoAsksSeldomWhileTheGuestRuns(t *testing.T) {
 	var asked []time.Time
 	path := qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
@@ -171,7 +171,7 @@ func TestStartColoAsksSeldomWhileTheGuestRuns(t *testing.T) {
 	}
 }
 
-// As seen of QEMU 10.0.2: the migration ends "completed", the guest stands in "postmigrate".
+// As seen of QEMU 10.0.2: the migration ends "completed", the VM stays in "postmigrate".
 func TestStartColoBrokenIsFoundAndGuestContinued(t *testing.T) {
 	v := scripted(t, startScript+`
 		* STOP
@@ -197,7 +197,7 @@ func TestStartColoBrokenIsFoundAndGuestContinued(t *testing.T) {
 	}
 }
 
-// As seen of QEMU 10.0.2 with return-path on: "failed", the guest runs again by itself.
+// As seen of QEMU 10.0.2 with return-path on: "failed", the VM runs again by itself.
 func TestStartColoBrokenReturnPath(t *testing.T) {
 	v := scripted(t, startScript+`
 		* STOP
@@ -319,7 +319,7 @@ func TestLostHeartbeatWaitsForItsOwnResume(t *testing.T) {
 	}
 }
 
-// An adopted secondary may be paused. After the takeover it is the VM, and has to run.
+// An adopted secondary may be paused. After the takeover it is the only copy, and has to run.
 func TestLostHeartbeatStarts(t *testing.T) {
 	v := scripted(t, `
 		> x-colo-lost-heartbeat

@@ -19,6 +19,9 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file derives QEMU's sandbox from its command line: the files, sockets and network that QEMU
+// may reach.
+
 // Words of [VMConfig.Reach] that are no paths.
 const (
 	ReachNetwork    = "network"
@@ -27,13 +30,14 @@ const (
 
 var deviceFiles = []string{"/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/kvm", "/dev/vhost-net"}
 
-// networkWords are in arguments that need the internet's protocols; paths are cut out before.
+// networkWords matches QEMU arguments that need the internet's protocols; paths are cut out before.
 var networkWords = lazyre.New(`(?i)(^|[^a-z0-9])(tcp|udp|inet|rbd|ceph|iscsi|nbd|nfs|ssh|sftp|https?|ftps?|gluster|sheepdog|rdma|spice|telnet|tn3270|websocket|mcast|l2tpv3)($|[^a-z0-9])|://|(^|,)(host|hostfwd|guestfwd|connect|listen)=|^(socket|udp),.*port=`)
 
-// spawnWords are in arguments with which QEMU starts other programs.
+// spawnWords matches arguments with which QEMU starts other programs.
 var spawnWords = lazyre.New(`(^|,)(script|downscript|helper|smb|guestfwd)=(?:[^n]|n[^o])|exec:`)
 
-// cellSpec is what the QEMU with this command line may reach; false: everything.
+// cellSpec returns what the QEMU with this command line may reach; false means that it is not
+// confined.
 func (c *VMConfig) cellSpec(line []string) (sandbox.Spec, bool) {
 	if slices.Contains(c.Reach, ReachEverything) {
 		return sandbox.Spec{}, false
@@ -88,7 +92,7 @@ func (c *VMConfig) cellSpec(line []string) (sandbox.Spec, bool) {
 // a guest writes the first bytes of its console log and of its UEFI variables.
 var imageOptions = []string{"", "-blockdev", "-drive", "-cdrom", "-hda", "-hdb", "-hdc", "-hdd", "-fda", "-fdb"}
 
-// reachOf adds what one argument of QEMU's needs.
+// reachOf adds to s the access that one argument of QEMU's needs.
 func (c *VMConfig) reachOf(s *sandbox.Spec, option, arg string) {
 	paths, rest := pathsIn(arg)
 	read := slices.Contains([]string{"-kernel", "-initrd", "-bios", "-L", "-dtb", "-fw_cfg", "-smbios", "-acpitable", "-cdrom"}, option)
@@ -140,14 +144,14 @@ func (c *VMConfig) reachPath(s *sandbox.Spec, p namedPath, read bool) {
 			break
 		}
 		if err == nil && st.Mode().Type() == fs.ModeSocket && abandoned(p.path) {
-			_ = os.Remove(p.path) // QEMU may not, and then says so
+			_ = os.Remove(p.path) // QEMU may not remove it, and reports a socket that is left
 		}
 		s.Bind = append(s.Bind, parent)
 	case err == nil:
 		s.Write = append(s.Write, p.path)
 	case !read:
-		// QEMU would make it. A right to make files in a directory would be one to write all others
-		// that are there.
+		// QEMU would create the file, so colod does that. The right to create files in a directory
+		// would let QEMU write all other files there.
 		if f, err := os.OpenFile(p.path, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o600); err == nil {
 			f.Close()
 			s.Write = append(s.Write, p.path)
@@ -187,7 +191,7 @@ func pathsIn(arg string) (paths []namedPath, rest string) {
 			return paths, strings.Join(words, ",")
 		}
 	}
-	const comma = "\x00" // two are one in a value
+	const comma = "\x00" // a doubled comma is a literal comma in a value
 	parts := strings.Split(strings.ReplaceAll(arg, ",,", comma), ",")
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(parts, func(p string) bool { return slices.Contains(words, p) })
@@ -255,7 +259,7 @@ func inJSON(v any, read, raw bool, word func(word string, read, raw bool)) {
 	}
 }
 
-// holdsPrivate reports whether somebody else's files are in a directory, or the directory is among
+// holdsPrivate reports whether the files of c.Private are in a directory, or the directory is among
 // them.
 func (c *VMConfig) holdsPrivate(dir string) bool {
 	return slices.ContainsFunc(c.Private, func(p string) bool { return within(p, dir) || within(dir, p) })
@@ -266,7 +270,7 @@ func within(path, dir string) bool {
 }
 
 // sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start
-// programs. Arguments of the user's decide.
+// programs. A -sandbox argument of the user's takes precedence.
 func (c *VMConfig) sandboxArgs(bin string, line []string) []string {
 	if slices.Contains(c.Reach, ReachEverything) || slices.Contains(line, "-sandbox") || slices.Contains(line, "--sandbox") ||
 		!sandbox.MayFilter() || !knowsSandbox(bin) {
@@ -290,8 +294,8 @@ func knowsSandbox(bin string) bool {
 	})
 }
 
-// Confined says whether the VM's QEMU reaches only what its guest needs: "yes", "partly" or "no",
-// and why not wholly.
+// Confined says whether the VM's QEMU reaches only what the VM needs: "yes", "partly" or "no", and
+// why not wholly.
 func (v *VM) Confined() (how, why string) {
 	st := v.Cell()
 	switch {
@@ -311,8 +315,8 @@ func (v *VM) Confined() (how, why string) {
 	return "partly", "this colod filters no system calls on this processor"
 }
 
-// Cell is what the VM's QEMU is kept from. An adopted QEMU, or one that another program started,
-// may be in none.
+// Cell returns the state of QEMU's sandbox. An adopted QEMU, or one that another program started,
+// may have no sandbox.
 func (v *VM) Cell() sandbox.State {
 	st, _, err := sandbox.Of(v.proc.pid)
 	if err != nil {

@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The guest's first serial port reads from a pipe and writes to a log. A socket would carry both,
-// but QEMU stops the guest's port when the other end of a socket does not read, and the state of
-// such a port cannot be loaded into a VM whose socket has nobody at its end. With the log nobody
-// has to read, and with the pipe everybody may write.
+// The VM's first serial port reads from a pipe and writes to a log. A socket would carry both, but
+// QEMU stops the VM's port when the other end of a socket does not read, and the state of such a
+// port cannot be loaded into a QEMU whose socket has nobody at its end. With the log nobody has to
+// read, and with the pipe everybody may write.
 const consolePipe = "console" // QEMU's pipe backend adds .in and .out
 
-// makeConsole makes what QEMU opens for the serial port.
+// makeConsole makes the pipe and the log that QEMU opens for the serial port.
 func makeConsole(dir string) error {
 	in, out := filepath.Join(dir, FileConsoleIn), filepath.Join(dir, fileConsoleOut)
 	for _, p := range []string{in, out} {
@@ -28,10 +28,11 @@ func makeConsole(dir string) error {
 	if err := unix.Mkfifo(in, 0o600); err != nil {
 		return fmt.Errorf("make the VM's console: %s: %w", in, err)
 	}
-	if err := os.Symlink(os.DevNull, out); err != nil { // the log has it all
+	if err := os.Symlink(os.DevNull, out); err != nil { // the log has all output
 		return fmt.Errorf("make the VM's console: %w", err)
 	}
-	// QEMU may write to it, but makes no files here: colod trusts those in this directory.
+	// QEMU may write to the log, but creates no files here, because colod trusts the files in this
+	// directory.
 	log, err := os.OpenFile(filepath.Join(dir, FileConsole), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("make the VM's console: %w", err)
@@ -47,8 +48,8 @@ func (c *VMConfig) consoleOption() string {
 // ErrNoConsole says that a VM's serial port is not colod's.
 var ErrNoConsole = errors.New("this VM was not started by colod, and its serial port leads elsewhere (libvirt: virsh console)")
 
-// OpenConsole makes sure that the guest's first serial port takes input from [FileConsoleIn]. An
-// adopted QEMU may have a port that only writes; it is changed while the guest runs.
+// OpenConsole makes sure that the VM's first serial port takes input from [FileConsoleIn]. An
+// adopted QEMU may have a port that only writes; it is changed while the VM runs.
 func (v *VM) OpenConsole(ctx context.Context) error {
 	dir := v.cfg.RunDir
 	if dir == "" {

@@ -8,8 +8,8 @@ type Status struct {
 	Running bool   `json:"running"`
 }
 
-// ColoStatus is the answer to query-colo-status. Its reason stays "none" after an error exit until
-// the failover is done: rely on events for that.
+// ColoStatus is the answer to query-colo-status. Its field Reason stays "none" after an error exit
+// until the failover is done: rely on events for that.
 type ColoStatus struct {
 	Mode     string `json:"mode"` // none, primary, secondary
 	LastMode string `json:"last-mode"`
@@ -25,7 +25,7 @@ type MigrationStatus struct {
 	Throttle  int           `json:"cpu-throttle-percentage"`
 }
 
-// MigrationRAM is how far a migration's copy of the memory is.
+// MigrationRAM is the progress of a migration's copy of the memory.
 type MigrationRAM struct {
 	Total       int64 `json:"total"`     // bytes
 	Remaining   int64 `json:"remaining"` // bytes
@@ -41,7 +41,7 @@ func (v *VM) QueryStatus(ctx context.Context) (Status, error) {
 	return s, err
 }
 
-// CPUThreads are the threads of the virtual CPUs, by their number on the host.
+// CPUThreads are the threads of the virtual CPUs, by their thread ID on the host.
 func (v *VM) CPUThreads(ctx context.Context) ([]int, error) {
 	var cpus []struct {
 		Thread int `json:"thread-id"`
@@ -79,12 +79,12 @@ func (v *VM) Cont(ctx context.Context) error { return v.mon.Run(ctx, "cont", nil
 // Quit ends QEMU at once, with a SHUTDOWN event of reason host-qmp-quit: a planned end.
 func (v *VM) Quit(ctx context.Context) error { return v.mon.Run(ctx, "quit", nil, nil) }
 
-// SystemPowerdown presses the guest's power button; the guest decides. A guest that is suspended
-// to RAM would not notice that, so it is woken first.
+// SystemPowerdown presses the VM's power button; the guest's operating system decides what happens.
+// A VM that is suspended to RAM would not notice that, so it is woken first.
 func (v *VM) SystemPowerdown(ctx context.Context) error {
-	_ = v.mon.Run(ctx, "system_wakeup", nil, nil) // refused if the guest is not suspended
+	_ = v.mon.Run(ctx, "system_wakeup", nil, nil) // refused if the VM is not suspended
 	return v.mon.Run(ctx, "system_powerdown", nil, nil)
 }
 
-// SystemReset presses the guest's reset button.
+// SystemReset presses the VM's reset button.
 func (v *VM) SystemReset(ctx context.Context) error { return v.mon.Run(ctx, "system_reset", nil, nil) }

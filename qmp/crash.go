@@ -11,20 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// crashDevices are by what QEMU notices that a guest has crashed: it says so, or it no longer feeds
-// a watchdog. Of each kind a guest has one.
+// crashDevices are the devices by which QEMU notices that a VM has crashed: its operating system
+// reports a panic, or stops feeding a watchdog. A VM has one device of each kind.
 var crashDevices = []struct {
 	device string
-	like   []string // that do the same
+	like   []string // devices that do the same job
 }{
 	{"pvpanic", []string{"pvpanic", "pvpanic-pci"}},
 	{"i6300esb", []string{"i6300esb", "ib700"}},
 }
 
-// CrashArgs give a guest the devices by which QEMU notices that it has crashed, unless its other
-// arguments have such ones. They come last, so that no other device gets another place on the bus.
-// QEMU only reports a crash and lets the VM run: a checkpoint of one that it had stopped for that
-// would end QEMU.
+// CrashArgs give a VM the devices by which QEMU notices that it has crashed, unless its other
+// arguments have such devices. They come last, so that no other device gets another place on the
+// bus. QEMU only reports a crash and lets the VM run: a checkpoint of a VM that QEMU had stopped
+// for a crash would end QEMU.
 func CrashArgs(args []string) []string {
 	var a []string
 	for _, d := range crashDevices {
@@ -51,14 +51,14 @@ func hasDevice(args, types []string) bool {
 	return false
 }
 
-// pictureSet is the number that QEMU knows the file of a picture by.
+// pictureSet is the ID of the descriptor set (add-fd) in which QEMU gets the file for a screenshot.
 const pictureSet = 7420
 
-// Picture writes what the guest's screen shows to a file, as PNG. QEMU refuses it for a guest
-// without a screen.
+// Picture writes what the VM's screen shows to a file, as PNG. QEMU refuses it for a VM without a
+// screen.
 func (v *VM) Picture(ctx context.Context, path string) error {
 	fail := func(err error) error { return fmt.Errorf("take a picture of the VM's screen: %w", err) }
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600) // QEMU takes none that can be read as well
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600) // QEMU accepts only a write-only descriptor
 	if err != nil {
 		return fail(err)
 	}
@@ -84,7 +84,7 @@ func (v *VM) give(f *os.File) error {
 	if !ok {
 		return errors.New("QEMU's monitor is no unix socket")
 	}
-	// It comes with a space before the command, which takes the newest one.
+	// The descriptor is sent with a space before the command, which takes the newest descriptor.
 	_, _, err := monitor.WriteMsgUnix([]byte(" "), unix.UnixRights(int(f.Fd())), nil)
 	return err
 }

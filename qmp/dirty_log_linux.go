@@ -12,13 +12,14 @@ import (
 )
 
 // KVM can keep its log of changed memory in two ways. QEMU prefers the newer one, whose log begins
-// with every page set. That costs a migration nothing, as it sends every page first. But the copy
-// of a guest goes by this log when it takes over a checkpoint, so the first one copied the guest's
-// whole memory within the host, twice the time of everything else together, while both guests were
-// stopped. With the older way the log begins empty, and the first checkpoint is like all others.
+// with every page set. That costs a migration nothing, as it sends every page first. But the
+// secondary uses this log when it loads a checkpoint, so the first checkpoint would copy the VM's
+// whole memory within the host, in twice the time of everything else together, while both copies
+// are stopped. With the older way the log begins empty, and the first checkpoint is like all
+// others.
 //
-// QEMU has no option for it. It asks KVM for the newer way, and here the answer to this one
-// question is no.
+// QEMU has no option for it. It asks KVM for the newer way, and a seccomp filter answers this one
+// question with no.
 const (
 	kvmCheckExtension     = 0xae03 // KVM_CHECK_EXTENSION
 	kvmManualDirtyLog     = 168    // KVM_CAP_MANUAL_DIRTY_LOG_PROTECT2
@@ -35,7 +36,7 @@ func startKVM(cmd *exec.Cmd) error {
 		_ = emptyDirtyLog() // without it the first checkpoint takes longer
 		return startWithout(cmd)
 	}
-	// A new thread is in the process's network namespace, and the VM belongs into the caller's.
+	// A new thread is in the process's network namespace, and QEMU belongs in the caller's.
 	own, err := os.Readlink("/proc/thread-self/ns/net")
 	if err != nil {
 		return fmt.Errorf("find the network namespace: %w", err)
@@ -52,7 +53,7 @@ func emptyDirtyLog() error {
 	load := func(offset uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
 	}
-	unless := func(value uint32, skip uint8) unix.SockFilter { // goes on if the value is loaded
+	unless := func(value uint32, skip uint8) unix.SockFilter { // continues if the loaded word equals value, else skips
 		return unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: value, Jf: skip}
 	}
 	filter := []unix.SockFilter{
@@ -63,12 +64,12 @@ func emptyDirtyLog() error {
 		{Code: unix.BPF_RET | unix.BPF_K, K: seccompAnswerZero},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	}
-	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil { // else only root may
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil { // else only root may install a filter
 		return fmt.Errorf("give up new privileges: %w", err)
 	}
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	// Kernels before 5.16 slow down a filtered program as a guard against itself (Speculative Store
-	// Bypass), which a VM does not need.
+	// Bypass), which QEMU does not need.
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW, uintptr(unsafe.Pointer(&program)))
 	if errno != 0 {
 		return fmt.Errorf("filter QEMU's questions to KVM: %w", errno)

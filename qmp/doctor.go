@@ -12,17 +12,20 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// kvmPatience is how long a guest under KVM may take to its first sign of life. With working KVM it
+// This file checks whether this host can run a VM: whether KVM works, and whether enough memory is
+// free.
+
+// kvmPatience is how long a VM under KVM may take to its first sign of life. With working KVM it
 // takes well under a second.
 const kvmPatience = 8 * time.Second
 
 const bootText = "colod boot sector"
 
-// CheckKVM returns nil if KVM really runs guests here. A /dev/kvm that opens is no proof: on a host
-// that is itself a paravirtualised guest the firmware may run while Linux never gets past
-// "Booting". So the processor must run a few instructions, and then two small guests must run: a
-// boot sector of our own that writes to the serial port, and, if kernel names a file, that Linux
-// kernel up to its first line. It takes 16 s at most.
+// CheckKVM returns nil if KVM really runs VMs here. A /dev/kvm that opens is no proof: on a host
+// that is itself a paravirtualised VM the firmware may run while Linux never gets past "Booting".
+// So the processor must run a few instructions, and then two small VMs must run: a boot sector of
+// our own that writes to the serial port, and, if kernel names a file, that Linux kernel up to its
+// first line. It takes 16 s at most.
 func CheckKVM(ctx context.Context, binary, kernel string) error {
 	fail := func(err error) error { return fmt.Errorf("check KVM: %w", err) }
 	if err := kvmprobe.Check(); err != nil {
@@ -49,7 +52,7 @@ func CheckKVM(ctx context.Context, binary, kernel string) error {
 	return nil
 }
 
-// bootUntil runs a small guest until its first serial port has said want.
+// bootUntil runs a small VM until its first serial port has printed want.
 func bootUntil(ctx context.Context, binary, dir string, accel Accel, want string, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, kvmPatience)
 	defer cancel()
@@ -116,15 +119,15 @@ func FreeMemory() (int64, error) {
 	return int64(free), err
 }
 
-// NeededMemory returns the bytes of host memory that a guest of so much RAM may need. The secondary
-// keeps a second copy of the guest's memory; either node can become the secondary's.
+// NeededMemory returns the bytes of host memory that a VM with the given bytes of RAM may need. The
+// secondary keeps a second copy of the VM's memory; either host can run the secondary.
 func NeededMemory(guest int64) int64 { return 2*guest + qemuOverhead }
 
-// qemuOverhead is as in package placement, and in the documentation. It was 90 to 150 MiB with 256
-// MiB guests (QEMU 7.2, TCG).
+// qemuOverhead is QEMU's own memory, as in package placement, and in the documentation. It measures
+// 90 to 150 MiB with 256 MiB VMs (QEMU 7.2, TCG).
 const qemuOverhead = 256 << 20
 
-// CheckMemory returns nil if a node can hold a guest with so many bytes of RAM in either role.
+// CheckMemory returns nil if a host can hold a VM with so many bytes of RAM in either role.
 func CheckMemory(guest int64) error {
 	free, err := FreeMemory()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// The boot sector is tried in software, so that a machine without KVM tests it too.
+// The boot sector is tried in software, so that a host without KVM tests it too.
 func TestRealBootSectorSpeaks(t *testing.T) {
 	need.QEMU(t)
 	dir := t.TempDir()

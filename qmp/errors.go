@@ -18,17 +18,17 @@ var (
 	ErrClosed = errors.New("monitor connection closed")
 	// ErrOverflow: a subscriber did not read its events, and some were lost to it.
 	ErrOverflow = errors.New("event queue overflow")
-	// ErrColoBroken: this QEMU ends a COLO migration as an ordinary one. The guest was continued.
+	// ErrColoBroken: this QEMU ends a COLO migration as an ordinary one. The VM was resumed.
 	ErrColoBroken = errors.New("COLO is broken in this QEMU")
 	// ErrColoExit: QEMU left COLO by itself (event COLO_EXIT); the other side or the stream is
 	// lost.
 	ErrColoExit = errors.New("QEMU left COLO")
-	// ErrVMRunning: the run directory belongs to a VM that is alive.
+	// ErrVMRunning: the run directory belongs to a QEMU that is alive.
 	ErrVMRunning = errors.New("QEMU is already running")
-	// ErrNoVM: there is no live VM behind the run directory or socket.
+	// ErrNoVM: there is no live QEMU behind the run directory or socket.
 	ErrNoVM = errors.New("no running QEMU")
-	// ErrGuestEnded: the VM is there, and its guest cannot run any more: it has shut down or
-	// crashed, or KVM has given it up.
+	// ErrGuestEnded: QEMU is there, but its VM cannot run any more: it has shut down or crashed, or
+	// KVM has given it up.
 	ErrGuestEnded = errors.New("the VM cannot run")
 	// ErrVMDied: the QEMU process ended.
 	ErrVMDied = errors.New("QEMU ended")
@@ -71,7 +71,7 @@ func IsRefusedWith(err error, part string) bool {
 // ColoBrokenError says how a QEMU was found to be unable to run COLO. It wraps [ErrColoBroken].
 type ColoBrokenError struct {
 	Version Version
-	Seen    string // what was seen of it
+	Seen    string // the symptom that was seen
 }
 
 func (e *ColoBrokenError) Error() string {
@@ -81,7 +81,7 @@ func (e *ColoBrokenError) Error() string {
 
 func (e *ColoBrokenError) Unwrap() error { return ErrColoBroken }
 
-// MigrationError is a state migration that failed before COLO began. The guest runs on.
+// MigrationError is a state migration that failed before COLO began. The VM keeps running.
 type MigrationError struct {
 	Status string // failed, cancelled...
 	Desc   string // QEMU's error-desc, may be empty

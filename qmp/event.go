@@ -11,26 +11,26 @@ const (
 	EventStop      = "STOP"      // vCPUs are paused
 	EventResume    = "RESUME"    // stamped before devices and vCPUs start again
 	EventShutdown  = "SHUTDOWN"  // see [ShutdownReason]
-	EventReset     = "RESET"     // the guest was reset, by itself or by command
+	EventReset     = "RESET"     // the VM was reset, by itself or by command
 	EventColoExit  = "COLO_EXIT" // see [ColoExit]
-	EventWatchdog  = "WATCHDOG"  // the guest did not feed its watchdog device; data: action
+	EventWatchdog  = "WATCHDOG"  // the VM did not feed its watchdog device; data: action
 	EventMigration = "MIGRATION"
-	EventSuspend   = "SUSPEND" // the guest suspended itself to RAM
+	EventSuspend   = "SUSPEND" // the VM suspended itself to RAM
 	EventWakeup    = "WAKEUP"  // ... and runs again
 
 	EventPanicked    = "GUEST_PANICKED"    // the guest's operating system has crashed
 	EventCrashloaded = "GUEST_CRASHLOADED" // ... and saves a dump of its memory (kdump)
 
-	// EventReconnected is colod's own: the connection was lost, and is there again. Events may be
-	// missing. Its data is the reason, a string.
+	// EventReconnected is colod's own event: the monitor connection was lost, and is there again.
+	// Events may be missing. Its data is the reason, a string.
 	EventReconnected = "COLOD_RECONNECTED"
 )
 
 // Event is one asynchronous message of QEMU.
 type Event struct {
 	Name string
-	// Time is QEMU's stamp: CLOCK_REALTIME of QEMU's host, microseconds. Stamps of two hosts are
-	// not comparable.
+	// Time is QEMU's timestamp: CLOCK_REALTIME of QEMU's host, microseconds. Timestamps of two
+	// hosts are not comparable.
 	Time time.Time
 	Data json.RawMessage // the event's data object; nil when it has none
 }
@@ -45,13 +45,13 @@ func (e Event) ShutdownReason() (reason string, guest bool) {
 		Reason string `json:"reason"`
 		Guest  bool   `json:"guest"`
 	}
-	_ = json.Unmarshal(e.Data, &d) // an unreadable one is no reason
+	_ = json.Unmarshal(e.Data, &d) // unreadable data gives no reason
 	return d.Reason, d.Guest
 }
 
-// PlannedEnd reports whether the event says that the VM ends because its guest or an operator
-// wanted it to, so that no takeover may follow: a machine that was switched off must not come back
-// to life.
+// PlannedEnd reports whether the event says that the VM ends because its operating system or an
+// operator wanted it to, so that no takeover may follow: a VM that was switched off must not come
+// back to life.
 func (e Event) PlannedEnd() bool {
 	switch reason, _ := e.ShutdownReason(); reason {
 	case "guest-shutdown", "host-qmp-quit", "guest-reset":
@@ -84,7 +84,7 @@ type Subscription struct {
 	err  error
 	done bool
 	left bool    // nobody reads any more
-	late []Event // do not fit into c yet, and are moved there; nil: there are none
+	late []Event // events that do not fit into c yet, and are moved there later; nil if there are none
 }
 
 // Err returns nil while the subscription is live and after Close, [ErrOverflow] when the subscriber
@@ -106,7 +106,7 @@ func (s *Subscription) Close() {
 	s.from.end(s, nil)
 }
 
-// fanout hands each event to every subscriber without ever waiting for one of them: replies stand
+// fanout hands each event to every subscriber without ever waiting for one of them: replies queue
 // behind events on the same socket. What a slow subscriber has not taken is kept for it.
 type fanout struct {
 	mu     sync.Mutex
@@ -117,7 +117,7 @@ type fanout struct {
 
 const (
 	defaultQueue = 1024    // events; COLO makes two per checkpoint and side
-	mostLate     = 1 << 18 // of a subscriber that does not read at all, some 50 MB
+	mostLate     = 1 << 18 // events kept for a subscriber that does not read at all, some 50 MB
 )
 
 func (f *fanout) subscribe(n int) *Subscription {

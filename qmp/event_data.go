@@ -9,7 +9,7 @@ func (e Event) ResetReason() string {
 		return ""
 	}
 	var d struct{ Reason string }
-	_ = json.Unmarshal(e.Data, &d) // an unreadable one is no reason
+	_ = json.Unmarshal(e.Data, &d) // unreadable data gives no reason
 	return d.Reason
 }
 
@@ -20,6 +20,6 @@ func (e Event) MigrationStatus() string {
 		return ""
 	}
 	var d struct{ Status string }
-	_ = json.Unmarshal(e.Data, &d) // an unreadable one is no status
+	_ = json.Unmarshal(e.Data, &d) // unreadable data gives no status
 	return d.Status
 }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// Firmware is the UEFI firmware of a guest.
+// Firmware is the UEFI firmware of a VM.
 type Firmware struct {
 	Code      string // file, only read
 	Variables string // file in which the firmware keeps its variables
@@ -17,7 +17,7 @@ type Firmware struct {
 // Block nodes of the firmware.
 const (
 	firmwareNode = "colod-firmware"
-	// VariablesNode is the one that the UEFI variables are on.
+	// VariablesNode is the block node that the UEFI variables are on.
 	VariablesNode = "colod-variables"
 )
 
@@ -30,7 +30,7 @@ var firmwares = []Firmware{
 	{"/usr/share/qemu/ovmf-x86_64-4m-code.bin", "/usr/share/qemu/ovmf-x86_64-4m-vars.bin"},           // SUSE
 	{"/usr/share/edk2/ovmf/OVMF_CODE.fd", "/usr/share/edk2/ovmf/OVMF_VARS.fd"},                       // Fedora, Red Hat
 	{"/usr/share/OVMF/OVMF_CODE.fd", "/usr/share/OVMF/OVMF_VARS.fd"},                                 // older Debian and Ubuntu
-	{"/usr/share/pve-edk2-firmware/OVMF_CODE.fd", "/usr/share/pve-edk2-firmware/OVMF_VARS.fd"},       // older guests of Proxmox VE
+	{"/usr/share/pve-edk2-firmware/OVMF_CODE.fd", "/usr/share/pve-edk2-firmware/OVMF_VARS.fd"},       // older VMs of Proxmox VE
 	{"/usr/share/edk2-ovmf/x64/OVMF_CODE.fd", "/usr/share/edk2-ovmf/x64/OVMF_VARS.fd"},               // older Arch
 	{"/usr/share/qemu/ovmf-x86_64-code.bin", "/usr/share/qemu/ovmf-x86_64-vars.bin"},                 // older SUSE
 }
@@ -60,7 +60,7 @@ func findFirmware(among []Firmware, size int64) (*Firmware, error) {
 	return nil, &HostFileError{"there is no UEFI firmware for VMs on this host", install}
 }
 
-// Machine is what the machine's options say of the firmware.
+// Machine returns the part of QEMU's -machine option that names the firmware.
 func (f *Firmware) Machine() string {
 	if f == nil {
 		return ""
@@ -68,8 +68,8 @@ func (f *Firmware) Machine() string {
 	return ",pflash0=" + firmwareNode + ",pflash1=" + VariablesNode
 }
 
-// Args are QEMU's arguments for the firmware. The variables are a part of the guest's memory, which
-// each checkpoint carries, and QEMU writes the file of a secondary whole after each one
+// Args are QEMU's arguments for the firmware. The variables are a part of the VM's memory, which
+// each checkpoint carries, and QEMU writes the file of a secondary whole after each checkpoint
 // (pflash_post_load in hw/block/pflash_cfi01.c). The next checkpoint would wait until the disk has
 // all of it. Without flushes this costs a copy within the host's memory, and the caller syncs the
 // file when its content changes.
@@ -80,7 +80,7 @@ func (f *Firmware) Args(incoming bool) []string {
 	node := func(name, path, how string) string {
 		file, err := json.Marshal(path)
 		if err != nil {
-			panic(err) // a string always can be
+			panic(err) // a string can always be marshalled
 		}
 		return fmt.Sprintf(`{"driver":"raw","node-name":%q,%s"file":{"driver":"file",%s"filename":%s}}`, name, how, how, file)
 	}
@@ -94,7 +94,7 @@ func (f *Firmware) Args(incoming bool) []string {
 	}
 }
 
-// check looks at the files of the firmware.
+// check returns an error if a file of the firmware is missing, or its path is not absolute.
 func (f *Firmware) check() error {
 	if f == nil {
 		return nil
@@ -111,7 +111,7 @@ func (f *Firmware) check() error {
 func flashSize(path string) string {
 	st, err := os.Stat(path)
 	if err != nil {
-		return "4096" // the least; the comparison then names the difference
+		return "4096" // the smallest size; the comparison of the two machines then names the difference
 	}
 	return strconv.FormatInt(st.Size(), 10)
 }

@@ -10,8 +10,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestFindFirmware: the first build whose files are there and whose variables have the guest's
-// size.
+// TestFindFirmware: the first build whose files are there and whose variables have the VM's size.
 func TestFindFirmware(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string, size int) string {
@@ -41,8 +40,8 @@ func TestFindFirmware(t *testing.T) {
 	}
 }
 
-// TestMachineArgs: CDs and UEFI firmware change nothing else of a guest's machine, and nothing at
-// all where there are none.
+// TestMachineArgs: CDs and UEFI firmware change nothing else of a VM's hardware, and nothing at all
+// where there are none.
 func TestMachineArgs(t *testing.T) {
 	plain := VMConfig{Name: "x", Accel: TCG, Machine: "pc", CPU: "qemu64", Memory: 64 << 20, SMP: 1, RunDir: "/run/x", Screen: true, Args: []string{"-device", "virtio-rng-pci"}}
 	was := plain.args(false)

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// A guest may change memory faster than the stream carries it. QEMU then takes processor time from
-// it, in steps, until the first copy catches up (auto-converge). QEMU also gives it back: when the
-// copy ends in any way, and so when colod dies, since the stream ends with it. Between checkpoints
-// nobody would, so that it is turned off before the first one.
+// A VM may change memory faster than the stream carries it. QEMU then takes processor time from the
+// VM, in steps, until the first copy catches up (auto-converge). QEMU gives the time back when the
+// copy ends in any way, and so also when colod dies, since the stream ends with colod. Between
+// checkpoints nobody would give it back, so the throttle is turned off before the first checkpoint.
 const (
-	// throttleFrom: the guest changes so many percent of what is sent.
+	// throttleFrom: QEMU throttles a VM that changes more than this percentage of what is sent.
 	throttleFrom = 80
 	throttleStep = 10 // percent of the processor time
-	// throttleMost leaves the guest every tenth slice of 10 ms: a client waits for 0.1 s longer.
+	// throttleMost leaves the VM every tenth slice of 10 ms: a client waits for 0.1 s longer.
 	throttleMost = 90
 
 	// downtimeFirst in ms: when QEMU thinks that the rest of the memory can be copied in that time,
-	// it stops the guest. A guest that changes memory faster gets twice as much every downtimeStep,
+	// it stops the VM. A VM that changes memory faster gets twice the downtime every downtimeStep,
 	// up to what SetMaxPause allows or else downtimeMost, and up to downtimeLast if even
 	// throttleMost is not enough.
 	downtimeFirst = 20
@@ -37,26 +37,26 @@ func throttleParameters(on bool) map[string]any {
 	return map[string]any{"throttle-trigger-threshold": 100, "cpu-throttle-initial": 1, "cpu-throttle-increment": 1, "max-cpu-throttle": 1}
 }
 
-// FirstCopy is how far the first copy of a guest's memory is, and what it costs the guest.
+// FirstCopy is the progress of the first copy of a VM's memory, and what it costs the VM.
 type FirstCopy struct {
 	Total     int64         // bytes of memory
-	Left      int64         // still to be sent; grows while the guest writes
+	Left      int64         // still to be sent; grows while the VM writes
 	Sent      int64         // more than Total when memory that has changed is sent again
 	Rate      int64         // bytes a second that are sent, over the last seconds; 0: not known yet
-	Changes   int64         // bytes a second that the guest changes; 0: not known yet
-	Throttled int           // percent of the processor time that the guest does not get
-	Lost      time.Duration // processor time that it did not get up to now, of each virtual CPU
+	Changes   int64         // bytes a second that the VM changes; 0: not known yet
+	Throttled int           // percent of the processor time that the VM does not get
+	Lost      time.Duration // processor time that each virtual CPU has lost so far
 }
 
 // SetMaxPause bounds the pause at the end of the next first copies; 0 means two seconds. QEMU slows
-// the guest until the rest of its memory can be copied in that time. Only a guest that outruns the
-// copy at a tenth of its speed is paused for longer.
+// the VM until the rest of its memory can be copied in that time. Only a VM that outruns the copy
+// at a tenth of its speed is paused for longer.
 func (v *VM) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
 
-// FirstCopy returns how far the first copy is, or was in the end; nil before any.
+// FirstCopy returns the progress of the running or the last first copy; nil before any.
 func (v *VM) FirstCopy() *FirstCopy { return v.copied.Load() }
 
-// Rest is how long the copy will take if the guest goes on as it does; 0: nobody knows.
+// Rest is how long the copy will still take at the present rates; 0 if that is not known.
 func (c *FirstCopy) Rest() time.Duration {
 	if c.Changes > c.Rate*9/10 || c.Rate <= 0 {
 		return 0
@@ -70,9 +70,9 @@ type copyWatch struct {
 	downtime int
 	raise    time.Time
 	last     FirstCopy
-	changes  int64 // as QEMU said last
+	changes  int64 // the VM's changes in bytes a second, as QEMU last reported them
 	at       time.Time
-	marks    [2]copyMark // between rateSpan and twice as long ago
+	marks    [2]copyMark // for the rate; the older mark is between rateSpan and twice as long ago
 }
 
 type copyMark struct {
@@ -88,8 +88,8 @@ func (v *VM) watchCopy() *copyWatch {
 	return &copyWatch{v: v, downtime: downtimeFirst, raise: now.Add(downtimeStep), at: now, marks: [2]copyMark{{at: now}, {at: now}}}
 }
 
-// saw takes what QEMU says, and lets the guest stand longer at the end where the copy does not
-// catch up.
+// saw records QEMU's status of the migration, and allows a longer pause at the end if the copy does
+// not catch up.
 func (w *copyWatch) saw(ctx context.Context, m *MigrationStatus) error {
 	now := time.Now()
 	w.last.Lost += now.Sub(w.at) * time.Duration(w.last.Throttled) / 100
@@ -107,7 +107,7 @@ func (w *copyWatch) saw(ctx context.Context, m *MigrationStatus) error {
 	if span := now.Sub(w.marks[0].at); span >= time.Second {
 		w.last.Rate = int64(float64(w.last.Sent-w.marks[0].sent) / span.Seconds())
 	}
-	if n := m.RAM.DirtyRate * m.RAM.PageSize; n != w.changes { // of one pass over the memory, which may be short
+	if n := m.RAM.DirtyRate * m.RAM.PageSize; n != w.changes { // QEMU's figure is of one pass over the memory, which may be short
 		if w.changes = n; w.last.Changes != 0 {
 			n = (3*w.last.Changes + n) / 4
 		}
@@ -123,7 +123,7 @@ func (w *copyWatch) saw(ctx context.Context, m *MigrationStatus) error {
 // raiseDowntime reports whether it has changed the downtime.
 func (w *copyWatch) raiseDowntime(now time.Time, maxPause time.Duration) bool {
 	if w.last.Changes == 0 {
-		// QEMU is in its first pass over the memory, whose length says nothing about the guest's
+		// QEMU is in its first pass over the memory, whose length says nothing about the VM's
 		// changes.
 		w.raise = now.Add(downtimeStep)
 		return false
@@ -147,8 +147,9 @@ func (w *copyWatch) keep() {
 	w.v.copied.Store(&c)
 }
 
-// endThrottle keeps checkpoints from taking processor time from the guest. QEMU 7.2 turns it off in
-// COLO. Later ones refuse that, but take other limits: a hundredth of the time is left.
+// endThrottle keeps checkpoints from taking processor time from the VM. QEMU 7.2 can turn
+// auto-converge off in COLO. Later versions refuse that, but accept other limits, with which the
+// throttle takes at most a hundredth of the time.
 func (v *VM) endThrottle(ctx context.Context) error {
 	err := v.setCapability(ctx, capability{"auto-converge", false})
 	var no *Error

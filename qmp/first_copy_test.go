@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestRest: the time left counts what the guest changes meanwhile, and nobody is told one when the
+// TestRest: the time left counts what the VM changes meanwhile, and no time is reported when the
 // copy does not catch up.
 func TestRest(t *testing.T) {
 	for _, c := range []struct {
@@ -24,8 +24,8 @@ func TestRest(t *testing.T) {
 	}
 }
 
-// TestDowntimeStaysShort: a long first copy does not end with a long pause, unless slowing the
-// guest has not helped.
+// TestDowntimeStaysShort: a long first copy does not end with a long pause, unless slowing the VM
+// has not helped.
 func TestDowntimeStaysShort(t *testing.T) {
 	for _, c := range []struct {
 		name     string

@@ -15,23 +15,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Foreign says how a running VM that colod did not start is reached. It is stored as JSON.
+// Foreign says how a running QEMU that colod did not start is reached. It is stored as JSON.
 type Foreign struct {
-	Name    string `json:"Name"`    // pair's name
+	Name    string `json:"Name"`    // the VM's name
 	Monitor string `json:"Monitor"` // QMP socket on which QEMU itself listens, and which nobody else uses
-	OOB     string `json:"OOB"`     // a second one, for emergencies; empty: the first has to do
+	OOB     string `json:"OOB"`     // a second monitor, for emergencies; empty: the first has to do
 	Log     string `json:"Log"`     // file with QEMU's messages; empty: unknown
-	Tap     string `json:"Tap"`     // the guest's
-	// MoreTaps are those of further network cards, in the order of the pair's configuration.
+	Tap     string `json:"Tap"`     // the tap of the VM's first network card
+	// MoreTaps are the taps of further network cards, in the order of the VM's configuration.
 	MoreTaps []string `json:"MoreTaps,omitempty"`
 }
 
 // Taps are the taps of all network cards.
 func (f *Foreign) Taps() []string { return append([]string{f.Tap}, f.MoreTaps...) }
 
-// Claim makes a running VM that colod did not start the one of runDir, so that [Adopt] finds it
-// there and [EndStale] ends it. The process is the one that listens on the monitor. A live VM of
-// runDir is refused with [ErrVMRunning], unless the monitor is its own.
+// Claim registers in runDir a running QEMU that colod did not start, so that [Adopt] finds it there
+// and [EndStale] ends it. The process is the one that listens on the monitor. If a live QEMU is
+// registered in runDir, the result is [ErrVMRunning], unless the monitor is in that directory.
 func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 	fail := func(err error) (*VM, error) { return nil, fmt.Errorf("adopt VM at %s: %w", f.Monitor, err) }
 	if err := os.MkdirAll(runDir, 0o700); err != nil {
@@ -62,8 +62,8 @@ func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 	return v, nil
 }
 
-// Disown takes the VM out of its run directory: it runs on, and no colod finds it there any more.
-// Its sockets stay.
+// Disown takes QEMU out of its run directory: it keeps running, and no colod finds it there any
+// more. Its sockets stay.
 func (v *VM) Disown() error {
 	if v.cfg.RunDir == "" {
 		return nil
@@ -74,12 +74,12 @@ func (v *VM) Disown() error {
 	return nil
 }
 
-// Sockets are the VM's monitors and the file of its messages, as [Foreign] has them.
+// Sockets are QEMU's monitors and the file of its messages, as [Foreign] has them.
 func (v *VM) Sockets() Foreign {
 	return Foreign{Name: v.reg.Name, Monitor: v.reg.QMP, OOB: v.reg.OOB, Log: v.reg.Log, Tap: v.reg.Tap, MoreTaps: v.reg.MoreTaps}
 }
 
-// RegisteredTaps are the taps of the VM that is registered in runDir, and whether that VM lives.
+// RegisteredTaps are the taps of the QEMU that is registered in runDir, and whether that QEMU runs.
 func RegisteredTaps(runDir string) (taps []string, alive bool) {
 	r, err := readRegistry(runDir)
 	if err != nil || r.Tap == "" {
@@ -88,23 +88,23 @@ func RegisteredTaps(runDir string) (taps []string, alive bool) {
 	return append([]string{r.Tap}, r.MoreTaps...), r.alive()
 }
 
-// Process is what the kernel says of a VM's process. It is stored as JSON.
+// Process is what the kernel says of a QEMU process. It is stored as JSON.
 type Process struct {
 	PID   int      `json:"PID"`
-	Start uint64   `json:"Start"` // clock ticks from boot, which with the boot makes the number unique
+	Start uint64   `json:"Start"` // clock ticks from boot; with Boot, it makes the PID unique
 	Boot  string   `json:"Boot"`  // the boot's identity
 	Args  []string `json:"Args"`  // command line, program first; empty if it cannot be read
 	Env   []string `json:"Env"`   // environment at its start; nil if it cannot be read
 	Taps  []string `json:"Taps"`  // taps that it has open, sorted; nil if its descriptors cannot be seen
 	VHost bool     `json:"VHost"` // it has vhost-net open
-	Deny  []string `json:"Deny"`  // what this process may not do to it, in words
+	Deny  []string `json:"Deny"`  // what colod may not do to that process, in words
 }
 
-// Process looks at the VM's process.
+// Process reads what the kernel says of the QEMU process.
 func (v *VM) Process() Process {
 	pid := v.proc.pid
 	p := Process{PID: pid, Args: commandLine(pid)}
-	p.Start, _ = startTime(pid) // 0 is like no other
+	p.Start, _ = startTime(pid) // after an error it is 0, which matches no process
 	p.Boot, _ = procstat.Boot()
 	deny := func(what string, err error) { p.Deny = append(p.Deny, what+": "+err.Error()) }
 	if err := v.proc.signal(0); err != nil {
@@ -133,7 +133,7 @@ func (v *VM) Process() Process {
 	return p
 }
 
-// DirtyRing reports whether the VM's KVM logs changed memory in a ring. QEMU ends such a VM at its
+// DirtyRing reports whether KVM logs the VM's changed memory in a ring. QEMU ends such a VM at its
 // first checkpoint: it may read the ring only under a lock that the checkpoint does not hold.
 func (p *Process) DirtyRing() bool {
 	for i, a := range p.Args {
@@ -158,8 +158,8 @@ func commandLine(pid int) []string {
 	return strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
 }
 
-// MayDuplicate reports whether this process may take the tap's descriptor from the VM, which it
-// does with a secondary and when it lets go of a VM.
+// MayDuplicate reports whether this process may take the tap's descriptor from QEMU, which it does
+// with a secondary and when it lets go of a QEMU.
 func (v *VM) MayDuplicate(tap string) error {
 	f, err := v.TapFD(tap)
 	if err != nil {
@@ -168,8 +168,8 @@ func (v *VM) MayDuplicate(tap string) error {
 	return f.Close()
 }
 
-// ForgetTap makes the tap go with the VM, when it is not this host's any more: a persistent one
-// would stay.
+// ForgetTap makes the tap disappear when QEMU ends, for a QEMU that colod is releasing. A
+// persistent tap would stay.
 func (v *VM) ForgetTap(tap string) error {
 	f, err := v.TapFD(tap)
 	if err != nil {

@@ -19,11 +19,11 @@ import (
 	"colod/qmp/relay"
 )
 
-// These tests need a host with KVM, and in COLOD_GUEST the directory of the lab's guest
-// (~/.cache/colod/guest-*): see docs/dev/testing.md. The guest sleeps for a second, writes its time
+// These tests need a host with KVM, and in COLOD_GUEST the directory of the lab's VM
+// (~/.cache/colod/guest-*): see docs/dev/testing.md. The VM sleeps for a second, writes its time
 // since boot to its console, and begins again.
 
-// kvmConfig is a VM whose guest has so many MiB of memory.
+// kvmConfig configures a VM with the given MiB of memory.
 func kvmConfig(t *testing.T, name string, memory int64) VMConfig {
 	t.Helper()
 	guest := os.Getenv("COLOD_GUEST")
@@ -42,7 +42,7 @@ func kvmConfig(t *testing.T, name string, memory int64) VMConfig {
 
 var uptime = regexp.MustCompile(`(?m)^([0-9]+\.[0-9]+)\r$`)
 
-// uptimes are the lines of a VM's guest.
+// uptimes are the times since boot that a QEMU's VM has printed.
 func uptimes(t *testing.T, v *VM) (all []time.Duration) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(v.RunDir(), FileConsole))
@@ -55,7 +55,7 @@ func uptimes(t *testing.T, v *VM) (all []time.Duration) {
 	return all
 }
 
-// nextUptime waits for the next line of each VM's guest.
+// nextUptime waits for the next line of the VM in each QEMU.
 func nextUptime(t *testing.T, vms ...*VM) (next []time.Duration) {
 	t.Helper()
 	var was []int
@@ -75,8 +75,8 @@ func nextUptime(t *testing.T, vms ...*VM) (next []time.Duration) {
 	return next
 }
 
-// counterOffset is how far the guest's time stamp counter is from the host's, in ticks; debugfs has
-// to be mounted.
+// counterOffset is how far the VM's time stamp counter is from the host's, in ticks; debugfs has to
+// be mounted.
 func counterOffset(t *testing.T, v *VM) int64 {
 	t.Helper()
 	found, _ := filepath.Glob(fmt.Sprintf("/sys/kernel/debug/kvm/%d-*/vcpu0/tsc-offset", v.PID()))
@@ -116,10 +116,10 @@ func slowCheckpoint(t *testing.T, x *pair, late time.Duration) Checkpoint {
 	return c
 }
 
-// TestKVMTimers: a guest's sleep that is under way when its host is lost ends in time, however far
-// the copy's time stamp counter is from the primary's. On real hosts the counters drift apart with
-// the hosts' clocks. Here the copy loads a checkpoint late, and each further one half a second less
-// so: KVM never corrects its counter.
+// TestKVMTimers: a VM's sleep that is under way when its host is lost ends in time, however far the
+// secondary's time stamp counter is from the primary's. On real hosts the counters drift apart with
+// the hosts' clocks. Here the secondary loads a checkpoint late, and each further checkpoint half a
+// second less so: KVM never corrects its counter.
 func TestKVMTimers(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -145,7 +145,7 @@ func TestKVMTimers(t *testing.T) {
 				}
 				t.Logf("counters %.1f billion ticks apart", float64(counterOffset(t, p)-counterOffset(t, s))/1e9)
 				var late []time.Duration
-				for range 5 { // both guests go on with the same sleep
+				for range 5 { // both copies continue the same sleep
 					if _, err := p.Checkpoint(testContext(t, time.Minute)); err != nil {
 						t.Fatal(err)
 					}
@@ -167,7 +167,7 @@ func TestKVMTimers(t *testing.T) {
 	}
 }
 
-// TestKVMFirstCheckpoint: the first checkpoint after a copy stops the guest hardly longer than the
+// TestKVMFirstCheckpoint: the first checkpoint after a copy stops the VM hardly longer than the
 // next ones, however much memory it has.
 func TestKVMFirstCheckpoint(t *testing.T) {
 	memory, _ := strconv.ParseInt(os.Getenv("COLOD_MEMORY"), 10, 64) // MiB

@@ -30,9 +30,9 @@ const (
 	maxRunDir           = 90 // bytes; sun_path holds 108 with its final zero
 	defaultStartTimeout = 15 * time.Second
 
-	// slowestStart is what a VM may take to open its monitor. It first prepares the guest's memory.
-	// If a slow host's QEMU was ended earlier, the next one would be as slow, and the guest would
-	// never run.
+	// slowestStart is how long QEMU may take to open its monitor. It first prepares the VM's
+	// memory. If a slow host's QEMU was ended earlier, the next QEMU would be as slow, and the VM
+	// would never run.
 	slowestStart = 75 * time.Second
 )
 
@@ -162,7 +162,8 @@ func (c *VMConfig) socket(file string) string {
 // of its commands (seen with 7.2 once in 100 starts of a machine without devices).
 func monitorOption(path string) string { return "unix:" + path + ",server=on,wait=on" }
 
-// environ is QEMU's environment: what a program needs, none of colod's own service-manager sockets.
+// environ is QEMU's environment: the variables that a program needs, and none of colod's own
+// service-manager sockets.
 func (c *VMConfig) environ() []string {
 	var env []string
 	for _, k := range []string{"PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "XDG_RUNTIME_DIR", "LD_LIBRARY_PATH"} {
@@ -177,10 +178,10 @@ func (c *VMConfig) environ() []string {
 	return env
 }
 
-// Launch starts a VM: running its guest at once, or, with incoming, waiting for
+// Launch starts a QEMU, which runs its VM at once, or, with incoming, waits for
 // [VM.PrepareSecondary]. It returns when the monitor answers. The process is in a session of its
-// own with its own files for output: it outlives colod. What a dead VM left in RunDir is cleaned; a
-// live one gives [ErrVMRunning].
+// own with its own files for output: it outlives colod. What a dead QEMU left in RunDir is cleaned;
+// a live one gives [ErrVMRunning].
 func Launch(ctx context.Context, cfg VMConfig, incoming bool) (*VM, error) {
 	fail := func(err error) (*VM, error) {
 		return nil, fmt.Errorf("launch QEMU for %s: %w", cfg.Name, err)
@@ -210,7 +211,7 @@ func start(cfg *VMConfig, incoming bool) (registry, *process, error) {
 	if err != nil {
 		return none(err)
 	}
-	for _, n := range cfg.nics() { // QEMU would make one that leads nowhere
+	for _, n := range cfg.nics() { // QEMU would create a missing tap, which would lead nowhere
 		if _, err := net.InterfaceByName(n.Tap); err != nil {
 			return none(fmt.Errorf("find tap %s: %w", n.Tap, err))
 		}
@@ -242,7 +243,8 @@ func start(cfg *VMConfig, incoming bool) (registry, *process, error) {
 	for _, n := range cfg.MoreNICs {
 		reg.MoreTaps = append(reg.MoreTaps, n.Tap)
 	}
-	// Written before the start as well: a colod that dies in between finds the VM by its socket.
+	// The registry is written before the start as well: a colod that dies in between finds QEMU by
+	// its socket.
 	if err := reg.write(cfg.RunDir); err != nil {
 		return none(err)
 	}
@@ -324,9 +326,9 @@ func startQEMU(reg *registry, cfg *VMConfig, taps []*os.File, start func(*exec.C
 	}
 	reg.PID = cmd.Process.Pid
 	var proc *process
-	if reg.Start, err = startTime(reg.PID); err == nil { // our child: its number is not reused before Wait
+	if reg.Start, err = startTime(reg.PID); err == nil { // QEMU is our child, so its PID is not reused before Wait
 		proc, err = openProcess(reg.PID, func() string {
-			_ = cmd.Wait() // the state says it all
+			_ = cmd.Wait() // ProcessState has the outcome
 			return "process ended: " + cmd.ProcessState.String()
 		})
 	}
@@ -338,7 +340,8 @@ func startQEMU(reg *registry, cfg *VMConfig, taps []*os.File, start func(*exec.C
 	return proc, nil
 }
 
-// command is QEMU's, in a cell of its own unless the configuration says otherwise.
+// command returns the command that starts QEMU, in a sandbox of its own unless the configuration
+// says otherwise.
 func (c *VMConfig) command(line []string) (*exec.Cmd, error) {
 	spec, confined := c.cellSpec(line)
 	spec.Unlimited = !confined
@@ -348,7 +351,7 @@ func (c *VMConfig) command(line []string) (*exec.Cmd, error) {
 
 const cmdPrefix = "+ "
 
-// claimRunDir refuses the directory of a live VM and cleans that of a dead one.
+// claimRunDir refuses the directory of a live QEMU and cleans that of a dead one.
 func claimRunDir(dir string) error {
 	reg, err := readRegistry(dir)
 	switch {
@@ -363,9 +366,9 @@ func claimRunDir(dir string) error {
 	return cleanRunDir(dir)
 }
 
-// attach connects both monitors. proc is the process that was started, or nil to take the one that
-// answers. While started (nil: as long as proc lives) says so, a socket that is not there yet is
-// waited for.
+// attach connects both monitors. proc is the process that was started, or nil to take the process
+// that answers. attach waits for a socket that is not there yet as long as started reports true,
+// or, with proc, as long as proc lives.
 func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, started func() bool) (_ *VM, err error) {
 	v := &VM{cfg: cfg, reg: reg, proc: proc}
 	defer func() {
@@ -415,7 +418,7 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 			return nil, err
 		}
 	}
-	// Both are connected before either is spoken to: a new QEMU waits for both.
+	// Both monitors are connected before either is used: a new QEMU waits for both.
 	var second net.Conn
 	if reg.OOB != "" {
 		if second, err = dial(reg.OOB); err != nil {
@@ -445,7 +448,8 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 		}
 		return nil, err
 	}
-	// An answer that comes after the handle was opened proves that the handle is of the listener.
+	// An answer that comes after the process handle was opened proves that the handle belongs to
+	// the process that listens.
 	cpus, err := v.CPUThreads(ctx)
 	if err != nil {
 		return nil, err
@@ -458,7 +462,7 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 	}
 	v.mon.pid.Store(int32(v.proc.pid))
 	v.unguard = nbd.Guard(v.proc.pid, func(ctx context.Context) error {
-		if v.Version().Less(8, 2, 0) { // it accepts no client in a drain, but its handshakes must be followed too
+		if v.Version().Less(8, 2, 0) { // such a QEMU accepts no NBD client in a drain, but its handshakes must be followed too
 			return nil
 		}
 		return v.mon.Run(ctx, "query-status", nil, nil)

@@ -14,7 +14,7 @@ func (m *Monitor) typed(ctx context.Context) *raw.Monitor { return raw.NewMonito
 
 // library is a [goqemu.Monitor].
 type library struct {
-	ctx context.Context // its Run takes none
+	ctx context.Context // the Run of go-qemu's interface takes no context
 	m   *Monitor
 }
 
@@ -43,7 +43,7 @@ func (l library) Run(command []byte) ([]byte, error) {
 	return json.Marshal(answer)
 }
 
-// Events refuses: a [Subscription] has them all.
+// Events refuses: a [Subscription] receives all events.
 func (library) Events(context.Context) (<-chan goqemu.Event, error) {
 	return nil, goqemu.ErrEventsNotSupported
 }

@@ -12,11 +12,11 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// What a guest writes to its serial port lands in a file of the host, usually in memory (/run): a
-// guest that never stops talking must not fill it.
+// What a VM writes to its serial port lands in a file of the host, usually in memory (/run): a VM
+// that never stops printing must not fill that file system.
 const (
-	maxLog       = 8 << 20 // bytes of each file, as seen at the next look
-	keptLog      = 1 << 20 // bytes that are kept of it then
+	maxLog       = 8 << 20 // bytes that each file may have when it is checked
+	keptLog      = 1 << 20 // bytes that are kept of a file that is emptied
 	logInterval  = 10 * time.Second
 	logTailBytes = 1024
 )
@@ -24,8 +24,8 @@ const (
 // LogBefore is the name of the file that holds the end of what a log held when it was emptied last.
 func LogBefore(path string) string { return path + ".1" }
 
-// boundLogs empties the VM's files when they have grown too long, until stop is closed. QEMU
-// appends, so it goes on at the new end. The end of what was there is kept.
+// boundLogs empties QEMU's log files when they have grown too long, until stop is closed. QEMU
+// appends, so it continues at the new end. The end of what was there is kept.
 func boundLogs(stop <-chan struct{}, every time.Duration, limit int64, paths ...string) {
 	t := time.NewTicker(every)
 	defer t.Stop()
@@ -37,7 +37,7 @@ func boundLogs(stop <-chan struct{}, every time.Duration, limit int64, paths ...
 		}
 		for _, p := range paths {
 			if st, err := os.Stat(p); err == nil && st.Mode().IsRegular() && st.Size() > limit {
-				_ = keepEnd(p, st.Size()) // without it the log is bounded all the same
+				_ = keepEnd(p, st.Size()) // the log is bounded even if this fails
 				_ = os.Truncate(p, 0)     // tried again at the next look
 			}
 		}
@@ -60,7 +60,7 @@ func keepEnd(path string, size int64) error {
 
 func (v *VM) logFiles() []string {
 	if v.cfg.RunDir == "" || v.reg.Accel == "" {
-		return nil // another program has started the VM, and its log may have more than QEMU's messages
+		return nil // another program has started QEMU, and its log may have more than QEMU's messages
 	}
 	return []string{v.reg.Log, filepath.Join(v.cfg.RunDir, FileConsole)}
 }
@@ -87,11 +87,11 @@ func logTail(path string) string {
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
 	if off > begin && len(lines) > 1 {
-		lines = lines[1:] // cut in the middle
+		lines = lines[1:] // the first line is cut in the middle
 	}
 	lines = slices.DeleteFunc(lines, func(l string) bool {
-		// The second is about each backup, whose clusters are as large as the default that it
-		// names.
+		// The second message is about each backup, whose clusters are as large as the default that
+		// it names.
 		return strings.Contains(l, "info: QEMU waiting for connection on") || strings.Contains(l, "warning: The target block device doesn't provide information")
 	})
 	return secret().ReplaceAllString(strings.Join(lines, "; "), "$1=***")

@@ -13,8 +13,11 @@ import (
 	"strings"
 )
 
-// Machine is what a VM's guest sees of its machine, and what of it is in the stream of its state:
-// as QEMU tells it.
+// This file reads a VM's virtual hardware from QEMU, so that a running QEMU can be compared with
+// what a configuration would make.
+
+// Machine is the virtual hardware that a VM sees, and the part of it that is in the state stream,
+// as QEMU reports it.
 type Machine struct {
 	Version Version
 	Type    string // such as pc-i440fx-7.2, without QEMU's "-machine"
@@ -25,11 +28,11 @@ type Machine struct {
 	Blocks  []RAMBlock
 }
 
-// Device is one device. The Nth of a type without an address has At "#N".
+// Device is one device. The Nth device of a type without an address has At "#N".
 type Device struct {
 	Type  string
 	At    string            // bus and address, such as "pci.0 02.0"
-	Props map[string]string // JSON of its properties, but for those that name things of this process
+	Props map[string]string // its properties as JSON, except those that name things of one QEMU process
 }
 
 // RAMBlock is one block of memory in the state stream.
@@ -38,19 +41,19 @@ type RAMBlock struct {
 	Size uint64 // bytes, at most
 }
 
-// What says nothing of the guest's machine: names of backends, and what changes while the guest
-// runs.
+// passing are the device properties that say nothing of the VM's hardware: names of backends, and
+// values that change while the VM runs.
 var passing = map[string]bool{
 	"type": true, "realized": true, "hotplugged": true, "hotpluggable": true, "parent_bus": true,
 	"netdev": true, "drive": true, "chardev": true, "memdev": true, "rtc-time": true, "date": true, "crash-information": true,
 	"feature-words": true, "filtered-features": true, "unavailable-features": true, "fd": true,
 	"cpu-hotplug-legacy": true, "pm_io_base": true, "smb_io_base": true, // registers that the firmware sets
 	"acpi_index": true, "acpi-index": true, "failover_pair_id": true, "x-pcie-lnksta-dllla": true,
-	"host_tunnel": true, "host_tunnel_csum": true, "guest_tunnel": true, "guest_tunnel_csum": true, // the copy's NIC follows
+	"host_tunnel": true, "host_tunnel_csum": true, "guest_tunnel": true, "guest_tunnel_csum": true, // the secondary's NIC follows the primary's
 	"disable_s3": true, "disable_s4": true, // not in the state stream, see SleepArgs
 	"ioeventfd":    true,                 // not in the state stream either
-	"tsc-deadline": true, "invtsc": true, // the copy has those of the VM, see Processor
-	"cyls": true, "heads": true, "secs": true, "bios-chs-trans": true, // guessed from the disk, which the copy gets
+	"tsc-deadline": true, "invtsc": true, // the secondary gets those of the primary, see Processor
+	"cyls": true, "heads": true, "secs": true, "bios-chs-trans": true, // guessed from the disk, which the secondary gets
 }
 
 type qomProperty struct{ Name, Type string }
@@ -67,7 +70,7 @@ func machineType(ctx context.Context, q *Monitor) (string, error) {
 	return strings.TrimSuffix(kind, "-machine"), nil
 }
 
-// Size is how many bytes of memory and how many processors the guest has.
+// Size is how many bytes of memory and how many processors the VM has.
 func (v *VM) Size(ctx context.Context) (memory int64, cpus int, err error) {
 	if memory, cpus, err = machineSize(ctx, v.mon); err != nil {
 		err = fmt.Errorf("ask for memory and processors: %w", err)
@@ -87,7 +90,7 @@ func machineSize(ctx context.Context, q *Monitor) (int64, int, error) {
 	return memory.Base, len(cpus), err
 }
 
-// ReadMachine asks a VM what its machine is. It takes some hundred questions; the guest runs
+// ReadMachine asks QEMU for the VM's hardware. It takes some hundred commands; the VM runs
 // meanwhile.
 func (v *VM) ReadMachine(ctx context.Context) (*Machine, error) { return readMachine(ctx, v.mon) }
 
@@ -143,7 +146,7 @@ type deviceReader struct {
 	q     *Monitor
 	found []Device
 	seen  map[string]int // devices without an address, by type
-	cpu   bool           // one processor was read: they are alike
+	cpu   bool           // one processor was read, and the others are alike
 }
 
 // maxDepth bounds the walk; devices lie within devices, such as a virtio device in its PCI card.
@@ -209,7 +212,7 @@ func (r *deviceReader) device(ctx context.Context, path string, props []qomPrope
 			switch {
 			case err == nil:
 				d.Props[p.Name] = string(v)
-			case errors.As(err, &refused) && refused.Cause == nil: // it has no value
+			case errors.As(err, &refused) && refused.Cause == nil: // the property has no value
 			default:
 				return err
 			}
@@ -218,7 +221,7 @@ func (r *deviceReader) device(ctx context.Context, path string, props []qomPrope
 	switch {
 	case addr != nil && *addr >= 0:
 		var bus string
-		_ = get("parent_bus", &bus) // without, the address alone has to do
+		_ = get("parent_bus", &bus) // without the bus, the address alone has to do
 		d.At = fmt.Sprintf("%s %02x.%x", filepath.Base(bus), *addr>>3, *addr&7)
 	default:
 		d.At = "#" + strconv.Itoa(r.seen[d.Type])
@@ -228,7 +231,7 @@ func (r *deviceReader) device(ctx context.Context, path string, props []qomPrope
 	return nil
 }
 
-// Expect is the machine that a configuration makes. QEMU is started for it, does not run the guest,
+// Expect is the machine that a configuration makes. QEMU is started for it, does not run the VM,
 // has neither network nor disks, and is ended again.
 func Expect(ctx context.Context, cfg VMConfig) (*Machine, error) {
 	fail := func(err error) (*Machine, error) {
@@ -262,10 +265,10 @@ func Expect(ctx context.Context, cfg VMConfig) (*Machine, error) {
 	return m, nil
 }
 
-// blockNode is what counts of an argument -blockdev.
+// blockNode is the part of a -blockdev argument that matters here.
 type blockNode struct {
 	Name string // of the node
-	File string // that it reads, or the node below it
+	File string // the file that the node reads, or the node below it
 }
 
 func parseBlockNode(value string) (n blockNode, err error) {
@@ -304,14 +307,14 @@ func flashFiles(args []string) map[string]string {
 				files[option(value, key)] = ""
 			}
 		case "-blockdev":
-			n, _ := parseBlockNode(value) // one that cannot be read is refused later
+			n, _ := parseBlockNode(value) // an argument that cannot be read is refused later
 			nodes[n.Name] = n.File
 		}
 	}
 	delete(files, "")
 	for name := range files {
 		file := nodes[name]
-		for range nodes { // a format on a file on ...
+		for range nodes { // follow the chain of block nodes down to the file
 			if below, ok := nodes[file]; ok {
 				file = below
 			}
@@ -321,8 +324,9 @@ func flashFiles(args []string) map[string]string {
 	return files
 }
 
-// lifeless is a command line with the same machine and devices, and nothing behind them: no file is
-// written, no socket is opened. It refuses what it does not know how to cut off.
+// lifeless returns a command line with the same machine and devices, and no backends behind them:
+// no file is written, no socket is opened. It refuses an option that it does not know how to cut
+// off.
 func lifeless(args []string) ([]string, error) {
 	var out []string
 	flash := flashFiles(args)

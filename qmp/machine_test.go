@@ -22,7 +22,7 @@ func TestRAMBlocks(t *testing.T) {
 	}
 }
 
-// What a machine to compare with is started with reaches nothing of the host.
+// The QEMU that is started for a comparison of hardware reaches nothing of the host.
 func TestLifeless(t *testing.T) {
 	flash := filepath.Join(t.TempDir(), "flash") // memory of this size is a part of the machine
 	must.OK(t, os.WriteFile(flash, make([]byte, 8192), 0o600))

@@ -35,8 +35,8 @@ type Monitor struct {
 	tr      *transport
 	events  fanout
 	turn    chan struct{} // holds one token: the right to run an ordinary command
-	unans   atomic.Int32  // commands given up, reply still due
-	pid     atomic.Int32  // of QEMU, if this is the monitor of a VM
+	unans   atomic.Int32  // commands that were given up, and whose reply is still due
+	pid     atomic.Int32  // of QEMU, if a [VM] owns this monitor
 
 	mu   sync.Mutex
 	busy string // command that has the turn
@@ -153,7 +153,7 @@ func (m *Monitor) roundTrip(ctx context.Context, command string, args, result an
 			return fail(noReply(ctx))
 		}
 		m.unans.Add(-1)
-		r = <-call.c // it came while we gave up
+		r = <-call.c // the reply came while we gave up
 	}
 	switch {
 	case r.err != nil:
@@ -179,7 +179,8 @@ func (m *Monitor) current() string {
 	return fmt.Sprintf("%s for %v", m.busy, time.Since(m.from).Round(time.Millisecond))
 }
 
-// noReply keeps both facts: that the state is unknown, and which end of the context it was.
+// noReply keeps both facts: that the state is unknown, and whether the context was cancelled or
+// timed out.
 func noReply(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("%w (%w)", ErrNoReply, context.Canceled)
@@ -187,9 +188,9 @@ func noReply(ctx context.Context) error {
 	return ErrNoReply
 }
 
-// Subscribe returns the events from now on. n is for how many of those not yet read there is room
-// at once (default 1024); more follow as they are read. An event that QEMU sent before a reply is
-// in the queue before Run returns that reply.
+// Subscribe returns the events from now on. n is how many unread events fit into the channel
+// (default 1024); more follow as they are read. An event that QEMU sent before a reply is in the
+// queue before Run returns that reply.
 func (m *Monitor) Subscribe(n int) *Subscription { return m.events.subscribe(n) }
 
 // Done is closed when the connection ended. Err then says why.
@@ -198,5 +199,5 @@ func (m *Monitor) Done() <-chan struct{} { return m.tr.done }
 // Err returns nil while the connection is live.
 func (m *Monitor) Err() error { return m.tr.Err() }
 
-// Close ends the connection; commands under way fail with [ErrClosed]. The VM is not touched.
+// Close ends the connection; commands under way fail with [ErrClosed]. QEMU is not touched.
 func (m *Monitor) Close() error { return m.tr.close(ErrClosed) }

@@ -92,14 +92,14 @@ func TestLateReply(t *testing.T) {
 	}
 }
 
-// late is a context whose time is over and whose timer has not told so yet: on a busy machine there
+// late is a context whose time is over and whose timer has not told so yet: on a busy host there
 // are such moments.
 type late struct{ context.Context }
 
 func (late) Deadline() (time.Time, bool) { return time.Now().Add(-time.Millisecond), true }
 
 // A question that comes too late is not asked; the connection, which may be the only hold on the
-// guest, lives on.
+// VM, lives on.
 func TestPassedDeadlineKeepsTheConnection(t *testing.T) {
 	path := qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) { _ = c.Return(cmd, "") })
 	ctx := testContext(t, 30*time.Second)
@@ -130,8 +130,8 @@ func TestCommandInParts(t *testing.T) {
 	m, err := Dial(ctx, path, nil)
 	must.OK(t, err)
 	defer m.Close()
-	// unanswered asks with little time until QEMU has got a part at least: on a busy machine the
-	// time may be over before that.
+	// unanswered asks with little time until QEMU has got a part at least: on a busy host the time
+	// may be over before that.
 	unanswered := func(n int, name string, args any) {
 		t.Helper()
 		for limit := 50 * time.Millisecond; m.Unanswered() < n; limit *= 2 {
@@ -291,7 +291,7 @@ func TestEventsComeBeforeTheReplyBehindThem(t *testing.T) {
 }
 
 // TestSlowSubscriber: a subscriber that is slow misses nothing, and holds nobody up. So the watcher
-// of a VM learns of its end.
+// of a QEMU learns of its end.
 func TestSlowSubscriber(t *testing.T) {
 	const n = 5000
 	var f fanout

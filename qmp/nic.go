@@ -14,12 +14,13 @@ import (
 )
 
 // tunnelProps are the properties by which a virtio NIC offers to carry TCP in a VXLAN or Geneve
-// tunnel of the guest in segments of up to 64 KiB. QEMU has them since 10.2, on by default with
+// tunnel of the VM in segments of up to 64 KiB. QEMU has them since 10.2, on by default with
 // machine types since then and a host's kernel since 6.17. Packet sockets pass such segments
-// without a word on the tunnel, and no kernel can cut them then: the guest has to do it.
+// without any information about the tunnel, and no kernel can cut them then: the guest has to do
+// it.
 var tunnelProps = []string{"host_tunnel", "host_tunnel_csum", "guest_tunnel", "guest_tunnel_csum"}
 
-// nics are the guest's network cards; none without a tap.
+// nics are the VM's network cards; none without a tap.
 func (c *VMConfig) nics() []NIC {
 	if c.Tap == "" {
 		return nil
@@ -27,8 +28,8 @@ func (c *VMConfig) nics() []NIC {
 	return append([]NIC{{c.Tap, c.MAC, c.NICPlace, c.NICModel}}, c.MoreNICs...)
 }
 
-// NICArgs are QEMU's arguments for the guest's network cards. Those with a place come first: QEMU
-// gives the others what is free.
+// NICArgs are QEMU's arguments for the VM's network cards. Cards with a place on the PCI bus come
+// first: QEMU gives the others the free places.
 func (c *VMConfig) NICArgs() []string {
 	var placed, others []string
 	ports := uint64(0)
@@ -53,12 +54,11 @@ func (c *VMConfig) nicArgs(i int, n NIC, place string) []string {
 	// use-disabled-flag=off: a virtio device notes that its bus mastering is off in a flag which is
 	// part of the migrated state only while it is set (QEMU 7.2 to 11.1, hw/virtio/virtio.c). A
 	// secondary that loads a checkpoint at a moment of its boot at which the flag is set, from a
-	// primary on which it is not, keeps it for ever: its guest sends and receives nothing. Seen in
+	// primary on which it is not, keeps it for ever: that copy sends and receives nothing. Seen in
 	// 1 of 6 boots with checkpoints 50 ms apart, in 0 of 12 with the flag unused.
 	//
 	// guest_announce=off: with it, loading state frees a timer that the device's reset then uses
-	// (QEMU 7.2, virtio-net), so a guest that reboots after a checkpoint or a takeover ends its
-	// QEMU.
+	// (QEMU 7.2, virtio-net), so a VM that reboots after a checkpoint or a takeover ends its QEMU.
 	if n.Model == "e1000e" {
 		return []string{"-netdev", tapOption(i, n), "-device", fmt.Sprintf("e1000e,id=nic%d,netdev=net%d,mac=%s,romfile=", i, i, n.MAC) + place}
 	}
@@ -87,7 +87,7 @@ func pciPlace(at string) (port uint64, place string) {
 }
 
 // pciPorts are QEMU's arguments for n ports. The firmware numbers buses in the order of the ports,
-// so there are as many as the highest number says.
+// so there are as many ports as the highest bus number.
 func pciPorts(n uint64) (ports []string) {
 	for i := range n {
 		ports = append(ports, "-device", fmt.Sprintf("pcie-root-port,id=port%d,bus=pcie.0,chassis=%d,addr=%#x", i+1, i+1, 0x10+i))
@@ -95,12 +95,12 @@ func pciPorts(n uint64) (ports []string) {
 	return ports
 }
 
-// Tunnels reports whether the guest's NIC may offer what [VMConfig.Tunnels] says.
+// Tunnels reports whether the VM's NIC may offer what [VMConfig.Tunnels] says.
 func (v *VM) Tunnels() bool {
 	return !slices.ContainsFunc(v.reg.Args, func(a string) bool { return strings.Contains(a, ","+tunnelProps[0]+"=off") })
 }
 
-// knowsTunnels asks QEMU's list of the device's properties.
+// knowsTunnels reports whether this QEMU's virtio NIC has tunnelProps.
 func knowsTunnels(binary string) bool {
 	path, err := lookBinary(binary)
 	if err != nil {
@@ -112,11 +112,11 @@ func knowsTunnels(binary string) bool {
 	})
 }
 
-// asked remembers what QEMU programs know, by path and time of change.
+// asked remembers the answers of [ask] about QEMU programs, by path and time of change.
 var asked sync.Map
 
-// ask asks a QEMU program what it knows, which takes some 50 ms once for each program. One that
-// does not answer will not start a VM either.
+// ask asks a QEMU program whether it has a feature, which takes some 50 ms once for each program. A
+// program that does not answer will not start a VM either.
 func ask(path, what string, question func(context.Context) (bool, error)) bool {
 	st, err := os.Stat(path)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestNICPlace: the guest's network card is where the configuration wants it, as its interface's
-// name follows from that.
+// TestNICPlace: the VM's network card is where the configuration wants it, as its interface's name
+// follows from that.
 func TestNICPlace(t *testing.T) {
 	need.QEMU(t)
 	for _, c := range []struct{ machine, place, at string }{

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	agentBackend = "agent" // of the port: colod finds the socket of an adopted VM by it
-	agentSlot    = "0x1c"  // on the PCI bus: far from those that QEMU gives to network card and disks
+	agentBackend = "agent" // the ID of the port's backend, by which colod finds the socket of an adopted QEMU
+	agentSlot    = "0x1c"  // on the PCI bus, far from the slots that QEMU gives to network cards and disks
 )
 
-// AgentArgs are QEMU's arguments for the port of the guest's agent, whose socket is at path.
+// AgentArgs are QEMU's arguments for the port of the guest agent, whose socket is at path.
 //
-// packed=on: a secondary loads checkpoints into a device that its guest has used. Of an ordinary
-// queue QEMU then keeps what it had read of the old one's index, unless the checkpoint has the
-// queue set up (virtio_load in hw/virtio/virtio.c). After a reboot that is not so for the seconds
-// until the guest loads the driver. Its first use of the new queue finds entries that are not there
-// ("zero sized buffers are not allowed"), the device is dead, and the guest's kernel hangs in the
-// next write to it. The state of a packed queue is in the checkpoint as a whole. Linux uses packed
-// queues since 5.0.
+// packed=on: a secondary loads checkpoints into a device that its own copy of the VM has used. Of
+// an ordinary queue QEMU then keeps what it had read of the old queue's index, unless the
+// checkpoint has the queue set up (virtio_load in hw/virtio/virtio.c). After a reboot that is not
+// so for the seconds until the guest loads the driver. Its first use of the new queue finds entries
+// that are not there ("zero sized buffers are not allowed"), the device is dead, and the guest's
+// kernel hangs in the next write to it. The state of a packed queue is in the checkpoint as a
+// whole. Linux uses packed queues since 5.0.
 //
 // use-disabled-flag=off is there for the reason that [VMConfig.NICArgs] gives.
 func AgentArgs(path string) []string { return formatAgentArgs(path, "packed=on") }
@@ -39,11 +39,12 @@ func formatAgentArgs(path, queues string) []string {
 }
 
 // defaultAgentArgs make the port of [hardware.Traits.AgentPort]. They follow all other devices, so
-// that none of the administrator's serial ports lands on the bus of this one.
+// that none of the administrator's serial ports lands on the bus of this port.
 //
-// This port is a legacy virtio device. Of a newer one, QEMU saves all 1,024 possible queues in each
-// checkpoint, which nearly doubles the shortest pause. A legacy device has no packed queues, so it
-// relies on the secondary's reset after a reboot, as network cards and disks do (package qemucheck).
+// This port is a legacy virtio device. Of a modern virtio device, QEMU saves all 1,024 possible
+// queues in each checkpoint, which nearly doubles the shortest pause. A legacy device has no packed
+// queues, so it relies on the secondary's reset after a reboot, as network cards and disks do
+// (package qemucheck).
 func (c *VMConfig) defaultAgentArgs() []string {
 	if c.Agent || !c.Traits.AgentPort {
 		return nil

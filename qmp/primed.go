@@ -14,16 +14,17 @@ import (
 //
 // QEMU's monitor reads its socket byte by byte, with seven system calls for each
 // (monitor/monitor.c, monitor_can_read; seen with QEMU 7.2): 11 us a byte on a virtual machine, and
-// so 1 ms for the command that triggers a checkpoint. Primed, it is begun 0.1 ms after it was asked
-// for (our measurement, QEMU 7.2).
+// so 1 ms for the command that triggers a checkpoint. Primed, the command begins 0.1 ms after it
+// was asked for (our measurement, QEMU 7.2).
 //
-// Any other command on this monitor completes a primed one first: prime only what does no harm at
-// any time, on a monitor that has little else to do. While one is primed, or has been fired and not
-// been answered, Prime does nothing.
+// Any other command on this monitor completes a primed command first: prime only what does no harm
+// at any time, on a monitor that has little else to do. While a command is primed, or has been
+// fired and not been answered, Prime does nothing.
 func (m *Monitor) Prime(command string, args any) { m.tr.prime(command, args) }
 
-// Fire completes the command that was primed. It reports false if none is. Else done is called with
-// the outcome, when QEMU answers or the connection ends; it must not block, nor use this monitor.
+// Fire completes the command that was primed. It reports false if none is primed. Else done is
+// called with the outcome, when QEMU answers or the connection ends; it must not block, nor use
+// this monitor.
 func (m *Monitor) Fire(done func(error)) bool { return m.tr.fire(done) }
 
 // Send gives QEMU a command and waits for nothing: neither for its turn, nor for the reply. It
@@ -40,7 +41,7 @@ type primed struct {
 }
 
 // writeAtOnce writes what fits the socket's buffer; needs t.mu. It uses no deadline, because on a
-// busy machine a short one passes before the write has begun.
+// busy host a short deadline passes before the write has begun.
 func (t *transport) writeAtOnce(b []byte) (n int, err error) {
 	socket, ok := t.conn.(syscall.Conn)
 	if !ok {
@@ -127,7 +128,7 @@ func (t *transport) end(p *primed) bool {
 	n, err := t.writeAtOnce(t.unsent)
 	t.unsent = t.unsent[n:]
 	if err != nil {
-		t.broken(err) // the call is told
+		t.broken(err) // this gives the call its error
 		return true
 	}
 	return len(t.unsent) == 0

@@ -82,7 +82,7 @@ func TestPrimed(t *testing.T) {
 	}
 }
 
-// lateConn is the connection of a busy machine: each deadline passes before the write has begun.
+// lateConn is the connection of a busy host: each deadline passes before the write has begun.
 type lateConn struct {
 	*net.UnixConn
 	full int // so many writes without a deadline find no room in the socket

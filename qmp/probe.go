@@ -22,10 +22,10 @@ type Info struct {
 	OutOfBand bool
 }
 
-// Usable reports whether pairs can be tried with it.
+// Usable reports whether VMs can be tried with this QEMU.
 func (i Info) Usable() bool { return i.Support != Unsupported && len(i.Missing) == 0 }
 
-// Things that a pair needs of QEMU. Disks add to them.
+// What a protected VM needs of QEMU. Disks need more.
 var (
 	neededCommands = []string{"x-colo-lost-heartbeat", "query-colo-status", "yank", "migrate-incoming", "query-cpus-fast"}
 	neededDevices  = []string{"virtio-net-pci"}
@@ -33,7 +33,7 @@ var (
 )
 
 // Probe starts the program without a machine and asks it for its version and for what colod needs.
-// Name or path of the program; default qemu-system-x86_64.
+// binary is the program's name or path; the default is qemu-system-x86_64.
 func Probe(ctx context.Context, binary string) (Info, error) {
 	var info Info
 	fail := func(err error) (Info, error) { return info, fmt.Errorf("probe QEMU: %w", err) }
@@ -89,7 +89,7 @@ func Probe(ctx context.Context, binary string) (Info, error) {
 	return info, nil
 }
 
-// bare is a short-lived QEMU outside the registry, ended with us.
+// bare is a short-lived QEMU outside the registry, which ends with this process.
 type bare struct {
 	over chan struct{} // closed when it has ended
 	proc *process
@@ -113,7 +113,7 @@ func LaunchBare(ctx context.Context, binary, dir, peer string, args ...string) (
 	return q.vm, q.end, nil
 }
 
-// startBare runs path with args and a monitor in dir, and waits for it.
+// startBare runs path with args and a monitor in dir, and waits for the monitor.
 func startBare(ctx context.Context, path, dir string, args ...string) (*bare, error) {
 	return (&VMConfig{Name: "probe", RunDir: dir}).startBare(ctx, path, args)
 }

@@ -49,7 +49,7 @@ func openProcess(pid int, wait func() string) (*process, error) {
 			p.how = how
 			p.mu.Unlock()
 		}
-		close(p.exited) // before the handle goes: who finds it closed looks here, see signal
+		close(p.exited) // before the handle is closed: signal checks exited when it finds the handle closed
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if p.child && p.closed {
@@ -75,9 +75,9 @@ func waitReadable(f *os.File) error {
 // watchThread closes died as soon as thread tid ends with the process. A process that is killed
 // ends its threads at once, but the process handle and the closing of its sockets wait until its
 // memory is freed (with 2 GiB in use 10 ms against 0.15 ms, kernel 6.18, 2026-11). Threads that
-// live as long as the VM (main, vCPUs) thus tell of its death earlier; as one of them may be the
-// one that frees the memory, more than one is watched. Kernels before 6.9 have no such handles and
-// lose that gain only. A thread can also end alone: that of a vCPU does when the vCPU is unplugged.
+// live as long as QEMU (main, vCPUs) thus report its death earlier; as one of them may be the one
+// that frees the memory, more than one is watched. Kernels before 6.9 have no such handles and lose
+// that gain only. A thread can also end alone: that of a vCPU does when the vCPU is unplugged.
 func (p *process) watchThread(tid int) {
 	const pidfdThread = unix.O_EXCL // PIDFD_THREAD, linux/pidfd.h
 	fd, err := unix.PidfdOpen(tid, unix.PIDFD_NONBLOCK|pidfdThread)
@@ -104,8 +104,8 @@ func (p *process) watchThread(tid int) {
 	}()
 }
 
-// ending reports whether a signal or an error is ending the process. One that ends without an error
-// is not known by that: its handle tells of it.
+// ending reports whether a signal or an error is ending the process. It misses a process that ends
+// without an error; the process handle reports that end.
 func (p *process) ending() bool {
 	s, err := procstat.Process(p.pid)
 	return err == nil && (s.Ended() || !s.Stopped() && s.Exit != 0)
@@ -152,7 +152,7 @@ func (p *process) ended() bool {
 
 func (p *process) kill() error { return p.signal(unix.SIGKILL) }
 
-// signal to a process that is gone is no error.
+// signal sends sig to the process. A process that is gone is no error.
 func (p *process) signal(sig unix.Signal) error {
 	if p.ended() {
 		return nil
@@ -174,8 +174,8 @@ func (p *process) signal(sig unix.Signal) error {
 	return serr
 }
 
-// release closes the handles; the process is not touched. That of a child stays open until its end,
-// as it has to be reaped.
+// release closes the handles; the process is not touched. The handle of a child stays open until
+// its end, as it has to be reaped.
 func (p *process) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -238,7 +238,7 @@ func hasLine(text, key, value string) bool {
 }
 
 // startTime is when a process started, in clock ticks since boot. With the boot's id it tells the
-// process from every other one that ever had its number.
+// process from every other process that ever had its PID.
 func startTime(pid int) (uint64, error) {
 	s, err := procstat.Process(pid)
 	return s.Start, err

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// counterFlags let a guest run its timers (tsc-deadline) or its clock (invtsc) by the processor's
-// time stamp counter. With KVM the copy of a guest has a counter of its own, which no checkpoint
-// corrects: each writes the primary's value, and KVM takes a write that is within a second of what
+// counterFlags let a VM run its timers (tsc-deadline) or its clock (invtsc) by the processor's time
+// stamp counter. With KVM the secondary has a counter of its own, which no checkpoint corrects:
+// each checkpoint writes the primary's value, and KVM takes a write that is within a second of what
 // it expects for an attempt to make the counters of all virtual CPUs equal, and ignores the value.
-// So the two drift apart with their hosts' clocks, and a timer that is pending at a takeover would
-// be late by the difference. Without the flags a guest uses the interrupt controller's own
-// countdown and kvm-clock, which each checkpoint sets right.
+// So the two counters drift apart with their hosts' clocks, and a timer that is pending at a
+// takeover would be late by the difference. Without the flags a VM uses the interrupt controller's
+// own countdown and kvm-clock, which each checkpoint sets right.
 var counterFlags = []string{"tsc-deadline", "invtsc"}
 
-// SteadyCPU is the CPU model for a guest with KVM without counterFlags, whatever the model has and
-// whoever wrote them.
+// SteadyCPU returns the CPU model for a VM with KVM, with counterFlags turned off, whether the
+// model or its flags have turned them on.
 func SteadyCPU(model string) string {
 	parts := strings.Split(model, ",")
 	parts = slices.DeleteFunc(parts, func(p string) bool { return slices.Contains(counterFlags, flagName(p)) })
@@ -35,7 +35,7 @@ func flagName(part string) string {
 	return strings.ReplaceAll(name, "_", "-")
 }
 
-// cpu is QEMU's argument -cpu. Both nodes have the same accelerator and configuration, and so the
+// cpu is QEMU's argument -cpu. Both hosts have the same accelerator and configuration, and so the
 // same processor.
 func (c *VMConfig) cpu() string {
 	switch {
@@ -54,11 +54,11 @@ func WithoutHyperV(model string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return strings.HasPrefix(flagName(p), "hv-") }), ",")
 }
 
-// Processor is what a running VM has for a processor. The copy of its guest needs the same.
+// Processor describes the processor of a running VM. The secondary needs the same one.
 type Processor struct {
 	Accel string // kvm or tcg
 	CPU   string // model with its flags, as QEMU was given it; "" if it was given none
-	// Counter says that the guest may run its timers by the time stamp counter, see counterFlags.
+	// Counter says that the VM may run its timers by the time stamp counter, see counterFlags.
 	Counter bool
 	Vendor  string // such as GenuineIntel
 	Lacks   string // features of the model that the host cannot give, as in "avx2, bmi1"
@@ -78,7 +78,7 @@ func (m *Monitor) UsesKVM(ctx context.Context) (bool, error) {
 	return accelerators.Enabled == KVM.String(), err
 }
 
-// Processor asks a VM for its processor.
+// Processor asks QEMU for the VM's processor.
 func (v *VM) Processor(ctx context.Context) (Processor, error) {
 	fail := func(err error) (Processor, error) { return Processor{}, fmt.Errorf("ask for the processor: %w", err) }
 	p := Processor{Accel: TCG.String(), CPU: cpuArgument(v.reg.Args)}
@@ -101,7 +101,7 @@ func (v *VM) Processor(ctx context.Context) (Processor, error) {
 			return fail(err)
 		}
 	}
-	// qemu64 has AMD's virtualisation, which no protected guest can use.
+	// qemu64 has AMD's virtualisation, which no protected VM can use.
 	lacks = slices.DeleteFunc(lacks, func(f string) bool { return f == "" || f == "svm" || strings.HasPrefix(f, "vmx") })
 	if p.Lacks = strings.Join(lacks, ", "); !usesKVM {
 		return p, nil

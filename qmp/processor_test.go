@@ -11,8 +11,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestSteadyCPU: no guest with KVM runs its timers by the time stamp counter, whatever the model
-// has. A copy gets what the VM was launched with, also if its QEMU was adopted.
+// TestSteadyCPU: no VM with KVM runs its timers by the time stamp counter, whatever the model has.
+// A copy gets what the VM was launched with, also if its QEMU was adopted.
 func TestSteadyCPU(t *testing.T) {
 	const off = ",tsc-deadline=off,invtsc=off"
 	for cpu, want := range map[string]string{

@@ -9,14 +9,14 @@ import (
 )
 
 // The firmware of machine q35 gives the chipset's registers (RCRB) a place in memory, at each boot.
-// QEMU maps them there each time it loads the state of such a guest, and aborts if they are mapped
+// QEMU maps them there each time it loads the state of such a VM, and aborts if they are mapped
 // already (ich9_lpc_post_load). QEMU 11.1 resets the secondary before each load, which unmaps them.
 const rcrbPath = "/machine/acpi-device/lpc-rcrb-mmio[0]"
 
 // unmapTimeout bounds the port accesses of [VM.BeforeLoad], for which a takeover waits.
 const unmapTimeout = 2 * time.Second
 
-// abortsAtLoad reports whether this VM cannot load a checkpoint while its RCRB is mapped.
+// abortsAtLoad reports whether this QEMU cannot load a checkpoint while its RCRB is mapped.
 func (v *VM) abortsAtLoad(ctx context.Context) (bool, error) {
 	if !v.Version().Less(11, 1, 0) {
 		return false, nil
@@ -25,8 +25,8 @@ func (v *VM) abortsAtLoad(ctx context.Context) (bool, error) {
 	return strings.Contains(kind, "q35"), err
 }
 
-// BeforeLoad returns what a secondary has to do in each checkpoint, after its guest has stopped and
-// before the state arrives; nil for nothing. With it a guest of q35 stays protected when it
+// BeforeLoad returns what a secondary has to do in each checkpoint, after it has stopped and before
+// the state arrives; nil for nothing. With it a VM with machine q35 stays protected when it
 // reboots.
 func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error) {
 	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
@@ -36,7 +36,8 @@ func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error
 		var mappedIn string
 		err := v.mon.Run(ctx, "qom-get", map[string]string{"path": rcrbPath, "property": "container"}, &mappedIn)
 		if err == nil && mappedIn != "" {
-			// Not broken off: this guest may take over, and needs its port as it has left it.
+			// This is not cancelled, because this copy may take over, and needs its I/O port as it
+			// has left it.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unmapTimeout)
 			defer cancel()
 			err = v.unmapRCRB(ctx)
@@ -48,14 +49,14 @@ func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error
 	}, nil
 }
 
-// MakeCopyable prepares a guest with machine q35 for [VM.StartColo]. Others can be copied as they
+// MakeCopyable prepares a VM with machine q35 for [VM.StartColo]. Other VMs can be copied as they
 // are.
 //
-// The guest loses the place of its RCRB, until it is reset. That saves the secondary the work of
-// [VM.BeforeLoad]. Systems use the RCRB when they start, for the chipset's own watchdog and for
-// interrupts, and both keep their settings.
+// The VM loses the place of its RCRB, until it is reset. That saves the secondary the work of
+// [VM.BeforeLoad]. Operating systems use the RCRB when they start, for the chipset's own watchdog
+// and for interrupts, and both keep their settings.
 //
-// The guest is paused meanwhile, because it may be using the same two ports; pausing is called
+// The VM is paused meanwhile, because it may be using the same two I/O ports; pausing is called
 // right before.
 func (v *VM) MakeCopyable(ctx context.Context, pausing func()) error {
 	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
@@ -90,7 +91,7 @@ func (v *VM) unmapRCRB(ctx context.Context) error {
 		_, value, _ = strings.Cut(strings.TrimSpace(value), "= ")
 		return value, err
 	}
-	selected, err := port("i /xw 0xcf8") // by the guest
+	selected, err := port("i /xw 0xcf8") // the PCI register that the VM has selected
 	if err != nil {
 		return err
 	}

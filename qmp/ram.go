@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RAM is the guest's main memory, read from outside while the guest runs.
+// RAM is the VM's main memory, read from outside while the VM runs.
 type RAM struct {
 	name string
 	at   int64 // in QEMU's address space
 
 	pid       int
-	died      <-chan struct{} // the process, whose number another one may get
+	died      <-chan struct{} // closed when QEMU has died, after which another process may get its PID
 	size      int64
 	anonymous bool
 	unmapped  error              // why QEMU's mappings are not known
@@ -24,7 +24,7 @@ type RAM struct {
 	alarm     chan os.Signal     // for AwaitCPUTime
 }
 
-// RAM finds the guest's memory. Reading it needs the rights of ptrace, as TapFD does. Without them
+// RAM finds the VM's memory. Reading it needs the rights of ptrace, as TapFD does. Without them
 // only the reads fail, because the memory's name alone is enough to offer digests of its pages.
 func (v *VM) RAM(ctx context.Context) (*RAM, error) {
 	var text string
@@ -58,7 +58,7 @@ func hostAddress(text string) (block string, at int64, ok bool) {
 	return block, at, found && named && err == nil && block != ""
 }
 
-// Name is what QEMU's migration stream calls it.
+// Name is what QEMU's migration stream calls this block of memory.
 func (r *RAM) Name() string { return r.name }
 
 // Close does nothing: reading needs no descriptor.

@@ -57,11 +57,11 @@ func readMappings(pid int) ([]mapping, error) {
 	return all, nil
 }
 
-// Size is the length in bytes of what can be read. It is less than the guest's memory if that has
-// several backends.
+// Size is the length in bytes of the memory that can be read. It is less than the VM's memory if
+// that has several backends.
 func (r *RAM) Size() int64 { return r.size }
 
-// ReadAt reads what the guest has from off on. The guest may write it meanwhile.
+// ReadAt reads the VM's memory from offset off. The VM may write it meanwhile.
 func (r *RAM) ReadAt(b []byte, off int64) (int, error) {
 	if err := r.read(b, []unix.RemoteIovec{{Base: uintptr(r.at + off), Len: len(b)}}); err != nil {
 		return 0, err
@@ -149,14 +149,14 @@ func (r *RAM) Touched() ([]uint64, error) {
 	return touched, nil
 }
 
-// CPUTime is the processor time that the VM's process has used; 0 after its end.
+// CPUTime is the processor time that the QEMU process has used; 0 after its end.
 func (r *RAM) CPUTime() time.Duration {
 	var ts unix.Timespec
 	_ = unix.ClockGettime(r.cpuClock(), &ts)
 	return time.Duration(ts.Nano())
 }
 
-// cpuClock is the clock of clock_getcpuclockid(3) for the VM's process.
+// cpuClock is the clock of clock_getcpuclockid(3) for the QEMU process.
 func (r *RAM) cpuClock() int32 { return int32(^r.pid<<3 | 2) }
 
 // sigevent is the struct of sigevent(3type), for the notification SIGEV_SIGNAL, which is 0.
@@ -167,9 +167,9 @@ type sigevent struct {
 }
 
 // AwaitCPUTime returns when CPUTime has reached total, when limit has passed, or when ctx ends. The
-// kernel compares the times at its ticks. The alarms of all VMs use one signal, so the call may
-// return early. It returns an error at once if the kernel sets no alarm. Only one goroutine may call
-// it at a time.
+// kernel compares the times at its ticks. The alarms of all QEMU processes use one signal, so the
+// call may return early. It returns an error at once if the kernel sets no alarm. Only one
+// goroutine may call it at a time.
 func (r *RAM) AwaitCPUTime(ctx context.Context, total, limit time.Duration) error {
 	if r.alarm == nil {
 		r.alarm = make(chan os.Signal, 1)

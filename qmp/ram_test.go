@@ -63,7 +63,7 @@ func TestAwaitCPUTime(t *testing.T) {
 	}
 }
 
-// TestEveryQEMUIsInspectable: also one without a cell. Package sandbox tests what that does.
+// TestEveryQEMUIsInspectable: also a QEMU without a sandbox. Package sandbox tests what that does.
 func TestEveryQEMUIsInspectable(t *testing.T) {
 	for _, reach := range [][]string{nil, {ReachEverything}} {
 		cmd, err := (&VMConfig{Reach: reach, RunDir: t.TempDir()}).command([]string{"/usr/bin/qemu"})

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// EntropyDevice gives a guest random bytes from its host's kernel. The guest's kernel mixes them
-// into its pool, so they make the two copies differ only when it reseeds, about once a minute.
-// RDRAND can do so each time a program draws a number.
+// EntropyDevice gives a VM random bytes from its host's kernel. The guest's kernel mixes them into
+// its pool, so they make the two copies differ only when it reseeds, about once a minute. RDRAND
+// can do so each time a program draws a number.
 const EntropyDevice = "virtio-rng-pci"
 
 // NoRDRAND are the flags of a CPU model that hide the instructions for random numbers.
@@ -34,7 +34,7 @@ func HasRDRAND(cpu string) bool {
 	return (has || slices.Contains(parts, "+rdrand")) && !slices.Contains(parts, "-rdrand")
 }
 
-// HasEntropyDevice reports whether QEMU's arguments give the guest an EntropyDevice.
+// HasEntropyDevice reports whether QEMU's arguments give the VM an EntropyDevice.
 func HasEntropyDevice(args []string) bool {
 	return hasDevice(args, []string{EntropyDevice, "virtio-rng", EntropyDevice + "-transitional", EntropyDevice + "-non-transitional"})
 }

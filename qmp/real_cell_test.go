@@ -63,8 +63,8 @@ func intruder(text string) {
 	os.Exit(3)
 }
 
-// TestRealCell: what runs in QEMU's place has the guest's own files, and nothing of another guest
-// that runs here, nor of colod.
+// TestRealCell: what runs in QEMU's place has the VM's own files, and nothing of another VM that
+// runs here, nor of colod.
 func TestRealCell(t *testing.T) {
 	other := testConfig(t, "other")
 	disk := func(cfg *VMConfig, name string) string {

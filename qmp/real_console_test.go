@@ -39,7 +39,7 @@ func bootConfig(t *testing.T, name string, code []byte) VMConfig {
 	return cfg
 }
 
-// echoes types on the guest's console, and waits until the guest has sent it back.
+// echoes types on the VM's console, and waits until the VM has sent it back.
 func echoes(t *testing.T, v *VM, text string) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(v.RunDir(), FileConsoleIn), os.O_WRONLY|unix.O_NONBLOCK, 0)
@@ -51,7 +51,7 @@ func echoes(t *testing.T, v *VM, text string) {
 	awaitPrinted(t, v, text)
 }
 
-// awaitPrinted waits until the guest has printed text last.
+// awaitPrinted waits until the VM has printed text last.
 func awaitPrinted(t *testing.T, v *VM, text string) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
@@ -66,8 +66,8 @@ func awaitPrinted(t *testing.T, v *VM, text string) {
 	}
 }
 
-// TestRealConsole: a guest's serial port takes input and prints, also after takeovers, with nobody
-// at the secondary's, and with input that comes while checkpoints are taken.
+// TestRealConsole: a VM's serial port takes input and prints, also after takeovers, with nobody at
+// the secondary's, and with input that comes while checkpoints are taken.
 func TestRealConsole(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
 	p := launch(t, bootConfig(t, "p", echoSerial), false)

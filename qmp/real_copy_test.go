@@ -59,11 +59,11 @@ func busyGuest(t *testing.T, top, ticks uint32) string {
 	return path
 }
 
-// slow is a wire that a guest outruns, in bytes a second.
+// slow is a wire that a VM outruns, in bytes a second.
 const slow = 24 << 20
 
 // slowCopyLimit ends a copy over the slow wire that hangs. The wire sleeps 2.6 ms for each part,
-// and loses the time by which it wakes late. At a quarter of its rate, a pass over the busy guest's
+// and loses the time by which it wakes late. At a quarter of its rate, a pass over the busy VM's
 // memory takes 10 s. QEMU needs two passes for each of the throttle's nine steps.
 const slowCopyLimit = 5 * time.Minute
 
@@ -89,7 +89,8 @@ func (w *slowWire) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-// busyPair is a guest that changes 58 of its 64 MiB as fast as it can, and a VM for its copy.
+// busyPair returns a QEMU whose VM changes 58 of its 64 MiB as fast as it can, and a QEMU for its
+// secondary.
 func busyPair(t *testing.T) (p, s *VM) {
 	args := []string{"-drive", "if=floppy,format=raw,readonly=on,file=" + busyGuest(t, 60<<20, 1)}
 	a, b := testConfig(t, "p"), testConfig(t, "s")
@@ -105,7 +106,7 @@ func busyPair(t *testing.T) (p, s *VM) {
 	}
 }
 
-// peek reads 32 bits of the guest's memory.
+// peek reads 32 bits of the VM's memory.
 func peek(t *testing.T, v *VM, at uint32) (word uint32) {
 	t.Helper()
 	var said, address string
@@ -132,9 +133,9 @@ func join(t *testing.T, p, s *VM, rate float64) (out string, cut func()) {
 	return out, rp.Cut
 }
 
-// sleeps is the share of 1,000 samples, a millisecond apart, in which the guest's virtual CPU
-// neither runs nor waits for a processor. The guest never rests. The scheduler's sums would not do:
-// they lack the time that a hypervisor takes from this machine.
+// sleeps is the share of 1,000 samples, a millisecond apart, in which the VM's virtual CPU neither
+// runs nor waits for a processor. The VM never rests. The scheduler's sums would not do: they lack
+// the time that a hypervisor takes from this machine.
 func sleeps(t *testing.T, v *VM) float64 {
 	tids, err := v.CPUThreads(testContext(t, 10*time.Second))
 	must.OK(t, err)
@@ -151,8 +152,8 @@ func sleeps(t *testing.T, v *VM) float64 {
 	return float64(asleep) / samples
 }
 
-// TestRealCopyOfBusyGuest: a guest that changes memory faster than the wire carries is protected,
-// by taking processor time from it. It has all of its time when it is protected, also after
+// TestRealCopyOfBusyGuest: a VM that changes memory faster than the wire carries is protected, by
+// taking processor time from it. It has all of its time when it is protected, also after
 // checkpoints, and says what it cost.
 func TestRealCopyOfBusyGuest(t *testing.T) {
 	p, s := busyPair(t)
@@ -194,8 +195,8 @@ func TestRealCopyOfBusyGuest(t *testing.T) {
 	}
 }
 
-// TestRealThrottleEndsWithColod: when colod dies in the middle of the first copy, the guest gets
-// its processor time back.
+// TestRealThrottleEndsWithColod: when colod dies in the middle of the first copy, the VM gets its
+// processor time back.
 func TestRealThrottleEndsWithColod(t *testing.T) {
 	p, s := busyPair(t)
 	out, cut := join(t, p, s, slow)

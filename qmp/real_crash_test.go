@@ -21,8 +21,8 @@ var panics = []byte{
 	0xf4, 0xeb, 0xfd, // stay: hlt; jmp stay
 }
 
-// TestRealCrash: QEMU reports a guest that has crashed and lets its VM run, so that a checkpoint
-// remains possible, and a reset.
+// TestRealCrash: QEMU reports a VM that has crashed and lets it run, so that a checkpoint remains
+// possible, and a reset.
 func TestRealCrash(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	config := func(name string) VMConfig {

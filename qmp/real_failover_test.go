@@ -14,8 +14,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// survive has v take over or go on after the relays were cut, and checks that it is an ordinary
-// running VM then.
+// survive has v take over or continue after the relays were cut, and checks that it is an ordinary
+// running QEMU then.
 func survive(t testing.TB, v *VM) time.Duration {
 	t.Helper()
 	ctx := testContext(t, 20*time.Second)

@@ -36,8 +36,8 @@ func countingFirmware() []byte {
 	return rom
 }
 
-// TestRealVariables: the secondary's node has the UEFI variables that the guest had at the last
-// checkpoint and those that it writes after a takeover, and a guest that starts there anew reads
+// TestRealVariables: the secondary's host has the UEFI variables that the VM had at the last
+// checkpoint and those that it writes after a takeover, and a VM that starts there again reads
 // them.
 func TestRealVariables(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)

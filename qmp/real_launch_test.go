@@ -159,7 +159,7 @@ func TestRealAdopt(t *testing.T) {
 	}
 	v.Close()
 
-	// By the socket alone, as of a VM that we did not start.
+	// By the socket alone, as for a QEMU that we did not start.
 	socket := Socket(cfg.RunDir, FileQMP)
 	v, err = Adopt(ctx, socket)
 	must.OK(t, err)
@@ -262,7 +262,7 @@ func handleOf(t *testing.T, pid int) *VM {
 
 const launchHelperEnv = "COLOD_TEST_LAUNCH"
 
-// launchHelper is a colod that launches a VM and dies at once.
+// launchHelper is a colod that launches a QEMU and dies at once.
 func launchHelper(config string) {
 	var cfg VMConfig
 	err := json.Unmarshal([]byte(config), &cfg)
@@ -295,7 +295,7 @@ func TestRealVMOutlivesItsLauncher(t *testing.T) {
 }
 
 // A colod that died before its QEMU had opened the monitor: whoever comes next waits for it,
-// instead of finding no VM here and then one that is in the way.
+// instead of finding no QEMU here and then one that is in the way.
 func TestRealAdoptWhileItStarts(t *testing.T) {
 	cfg := testConfig(t, "guest1")
 	reg, proc, err := start(&cfg, false)
@@ -362,7 +362,7 @@ func TestRealAdoptUnfinishedLaunch(t *testing.T) {
 	}
 }
 
-// A colod that died before it connected: QEMU waits for its first client, and the guest with it.
+// A colod that died before it connected: QEMU waits for its first client, and the VM with it.
 func TestRealAdoptOfAVMNobodyEverSpokeTo(t *testing.T) {
 	ctx := testContext(t, 30*time.Second)
 	cfg := testConfig(t, "guest1")
@@ -379,7 +379,7 @@ func TestRealAdoptOfAVMNobodyEverSpokeTo(t *testing.T) {
 	}
 }
 
-// TestForeignLog: colod shortens no log of a VM that another program has started.
+// TestForeignLog: colod shortens no log of a QEMU that another program has started.
 func TestForeignLog(t *testing.T) {
 	v := &VM{cfg: VMConfig{RunDir: "/run/g"}, reg: registry{Log: "/var/log/libvirt/qemu/g.log"}}
 	if files := v.logFiles(); len(files) > 0 {

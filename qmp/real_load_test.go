@@ -17,7 +17,7 @@ import (
 	"colod/qmp/relay"
 )
 
-// dirtyDisk is a boot floppy with the guest of testdata/dirty.S.
+// dirtyDisk is a boot floppy with the program of testdata/dirty.S.
 var dirtyDisk = sync.OnceValues(func() ([]byte, error) {
 	dir, err := os.MkdirTemp("", "colod-dirty-")
 	if err != nil {
@@ -40,7 +40,7 @@ var dirtyDisk = sync.OnceValues(func() ([]byte, error) {
 	return append(b, make([]byte, 1440<<10-len(b))...), nil
 })
 
-// loadedConfig is a VM whose guest keeps its memory changing and checks it.
+// loadedConfig configures a VM that keeps its memory changing and checks it.
 func loadedConfig(t testing.TB, name string) VMConfig {
 	t.Helper()
 	disk, err := dirtyDisk()
@@ -52,7 +52,7 @@ func loadedConfig(t testing.TB, name string) VMConfig {
 	return cfg
 }
 
-// console counts what the guest said: progress and wrong pages.
+// console counts what the VM printed: progress and wrong pages.
 func console(t testing.TB, v *VM) (dots, wrong int) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(v.RunDir(), FileConsole))
@@ -60,7 +60,7 @@ func console(t testing.TB, v *VM) (dots, wrong int) {
 	return bytes.Count(b, []byte(".")), bytes.Count(b, []byte("E"))
 }
 
-// works waits until the guest has made progress and checks that its memory is right.
+// works waits until the VM has made progress and checks that its memory is right.
 func works(t testing.TB, v *VM) {
 	t.Helper()
 	from, _ := console(t, v)
@@ -78,8 +78,8 @@ func works(t testing.TB, v *VM) {
 }
 
 // TestRealLossesUnderLoad loses one side again and again, at random instants, many within a
-// checkpoint; the survivor, of either kind, becomes the primary of a new secondary. The guest's
-// memory must always be whole. COLOD_LONG=1 takes more rounds.
+// checkpoint; the survivor, of either kind, becomes the primary of a new secondary. The VM's memory
+// must always be whole. COLOD_LONG=1 takes more rounds.
 func TestRealLossesUnderLoad(t *testing.T) {
 	need.QEMU(t)
 	need.Programs(t, "cc")

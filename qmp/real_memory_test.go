@@ -26,9 +26,9 @@ func readMemoryUse(t *testing.T, v *VM, name string) int {
 	return kib >> 10
 }
 
-// TestRealUntouchedMemory: a guest of 2 GiB that uses 60 MiB makes no more than that resident on
-// the secondary, whose memory is equal all the same. The part of the checkpoint cache that is in
-// use ends up in huge pages.
+// TestRealUntouchedMemory: a VM of 2 GiB that uses 60 MiB makes no more than that resident on the
+// secondary, whose memory is equal all the same. The part of the checkpoint cache that is in use
+// ends up in huge pages.
 func TestRealUntouchedMemory(t *testing.T) {
 	ctx := testContext(t, 5*time.Minute)
 	const used = 60 << 20
@@ -63,7 +63,7 @@ func TestRealUntouchedMemory(t *testing.T) {
 		t.Errorf("the secondary has %d MiB resident, and %d MiB were left out of the copy", resident, left)
 	}
 
-	// The guest writes only from 2 MiB to 60 MiB. The firmware has left its tables at the memory's
+	// The VM writes only from 2 MiB to 60 MiB. The firmware has left its tables at the memory's
 	// end.
 	here, there := make([]byte, 1<<20), make([]byte, 1<<20)
 	for at := int64(used); at < primary.Size(); at += 1 << 20 {
@@ -74,7 +74,7 @@ func TestRealUntouchedMemory(t *testing.T) {
 		}
 	}
 
-	// The copy and the comparison take minutes on a busy machine, so this step has its own time.
+	// The copy and the comparison take minutes on a busy host, so this step has its own time.
 	ctx, began := testContext(t, 2*time.Minute), time.Now()
 	collapsing, stop := context.WithCancel(ctx)
 	ended := make(chan error, 1)

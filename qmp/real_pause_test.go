@@ -16,7 +16,7 @@ import (
 	"colod/qmp/relay"
 )
 
-// pauses takes n checkpoints of an idle guest and returns how long it stood still, sorted.
+// pauses takes n checkpoints of an idle VM and returns how long it was paused, sorted.
 func pauses(t testing.TB, p *VM, n int) []time.Duration {
 	t.Helper()
 	ctx := testContext(t, 120*time.Second)
@@ -58,7 +58,7 @@ func launchIn(t testing.TB, ns *netnstest.NS, name string, incoming bool, reach 
 	return v
 }
 
-// relayPair protects a VM over a connection that dial and accept (on the listener of node b) make.
+// relayPair protects a VM over a connection that dial and accept (on the listener of host b) make.
 func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bool) net.Conn) (*VM, *relay.Relay) {
 	t.Helper()
 	ctx := testContext(t, 60*time.Second)
@@ -106,7 +106,7 @@ func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bo
 	return p, rp
 }
 
-// TestRealPause compares the pause of an idle guest over the relay with that over QEMU's own TCP
+// TestRealPause compares the pause of an idle VM over the relay with that over QEMU's own TCP
 // channel, in the same run, TCP between two network namespaces. COLOD_LONG=1 takes 100 checkpoints
 // of each instead of a few.
 func TestRealPause(t *testing.T) {

@@ -83,7 +83,7 @@ func press(t *testing.T, c net.Conn, key byte) {
 	}
 }
 
-// typed types a letter as a person does, again if it does not appear: the guest may not have booted
+// typed types a letter as a person does, again if it does not appear: the VM may not have booted
 // yet, and QEMU drops keys while it is paused for a checkpoint.
 func typed(t *testing.T, v *VM, c net.Conn, key byte) {
 	t.Helper()
@@ -100,8 +100,8 @@ func typed(t *testing.T, v *VM, c net.Conn, key byte) {
 	t.Fatalf("%q does not appear", key)
 }
 
-// TestRealScreen: a guest's screen and keyboard can be used by several viewers, while checkpoints
-// are taken and after a takeover.
+// TestRealScreen: a VM's screen and keyboard can be used by several viewers, while checkpoints are
+// taken and after a takeover.
 func TestRealScreen(t *testing.T) {
 	t.Run("VGA", func(t *testing.T) { testScreen(t, nil) })
 	t.Run("of a new VM", func(t *testing.T) {

@@ -24,7 +24,7 @@ var counts = []byte{
 	0xeb, 0xf4, // jmp next
 }
 
-// counted is how far the guest has counted.
+// counted is how far the VM has counted.
 func (v *VM) counted(t *testing.T) uint64 {
 	t.Helper()
 	var out string
@@ -37,8 +37,8 @@ func (v *VM) counted(t *testing.T) uint64 {
 	return n
 }
 
-// TestRealState: a guest goes on from its saved state in another VM, and the one that was saved
-// goes on as well: after any end of the saving, also that of colod.
+// TestRealState: a VM resumes from its saved state in another QEMU, and the VM that was saved keeps
+// running as well: after any end of the saving, also that of colod.
 func TestRealState(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	cfg := bootConfig(t, "saved", counts)
@@ -94,7 +94,7 @@ func TestRealState(t *testing.T) {
 	if n := loaded.counted(t); n < at || n > at+1<<20 {
 		t.Errorf("it has counted to %d, and was saved at %d", n, at)
 	}
-	// QEMU reports a running guest before the thread of its virtual CPU has had a processor.
+	// QEMU reports a running VM before the thread of its virtual CPU has had a processor.
 	must.Come(t, "a count above the saved one", func() bool { return loaded.counted(t) > at })
 
 	cfg.RunDir += "2"

@@ -93,7 +93,7 @@ func TestRealTap(t *testing.T) {
 		}
 	}
 
-	// A takeover sends nothing from the guest's NIC that the guest did not send.
+	// A takeover sends nothing from the VM's NIC that the VM did not send.
 	s, err := launchWithTap(t, ns, "s", "vm1", true)
 	must.OK(t, err)
 	x := protect(t, p, s, relay.Options{})

@@ -23,8 +23,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// The tests named TestReal use the installed QEMU. Their guest is the firmware, which finds nothing
-// to boot: enough for everything but guest memory and network.
+// The tests named TestReal use the installed QEMU. Their VM runs only the firmware, which finds
+// nothing to boot: enough for everything but the VM's memory and network.
 
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(launchHelperEnv); dir != "" {
@@ -122,7 +122,7 @@ func endAtCleanup(t testing.TB, v *VM) {
 	})
 }
 
-// pair is two VMs in COLO with relays and TCP between them.
+// pair is two QEMUs in COLO with relays and TCP between them.
 type pair struct {
 	p, s   *VM
 	rp, rs *relay.Relay
@@ -156,7 +156,7 @@ func startPair(t testing.TB) *pair {
 }
 
 // TestRealStart shows what becomes of a QEMU whose COLO is broken (COLOD_QEMU naming a 10.0.2): it
-// is found out, with a sentence, and its guest runs on. Every other one enters COLO.
+// is found out, with a sentence, and its VM keeps running. Every other QEMU enters COLO.
 func TestRealStart(t *testing.T) {
 	ctx := testContext(t, 60*time.Second)
 	p, s := launch(t, testConfig(t, "p"), false), launch(t, testConfig(t, "s"), true)

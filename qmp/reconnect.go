@@ -14,11 +14,11 @@ import (
 // reconnectWait is how long a lost connection is left alone before the next attempt.
 const reconnectWait = 100 * time.Millisecond
 
-// reconnect is how a transport whose connection is lost gets another one: the connection can end
-// although QEMU lives, and its guest may be the only copy.
+// reconnect is how a transport whose connection is lost gets a new connection: the connection can
+// end although QEMU lives, and its VM may be the only copy that is left.
 type reconnect struct {
 	dial func(context.Context) (net.Conn, error)
-	gone <-chan struct{} // closed when there is nobody to connect to
+	gone <-chan struct{} // closed when QEMU has ended
 }
 
 // keepMonitor makes the main monitor's connection last as long as the process.
@@ -39,7 +39,7 @@ func (v *VM) keepMonitor() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.again = &reconnect{dial, v.proc.exited}
-	return t.err // it may be lost already
+	return t.err // the connection may be lost already
 }
 
 // connectAgain returns the reader of the next connection, or nil when there will be none.
@@ -72,7 +72,7 @@ func (t *transport) connectOnce(again *reconnect, lost error) *bufio.Reader {
 	if err != nil {
 		return nil
 	}
-	// Its first words are spoken beside the transport: nobody else uses the connection yet.
+	// The negotiation uses a temporary transport, so that nobody else uses the connection yet.
 	next := &transport{conn: conn, events: t.events}
 	r := bufio.NewReaderSize(conn, 64<<10)
 	var now Status
@@ -98,15 +98,15 @@ func (t *transport) connectOnce(again *reconnect, lost error) *bufio.Reader {
 	return r
 }
 
-// catchUp tells subscribers that the connection was lost, and whether the guest was stopped, or
-// went on, meanwhile.
+// catchUp tells subscribers that the connection was lost, and whether the VM was stopped, or
+// resumed, meanwhile.
 func (t *transport) catchUp(s Status, lost error) {
-	why, _ := json.Marshal(lost.Error()) // a string always can be
+	why, _ := json.Marshal(lost.Error()) // a string can always be marshalled
 	t.events.publish(Event{Name: EventReconnected, Time: time.Now(), Data: why})
 	switch last := t.events.newestRun(); {
 	case s.Running && last.Name == EventStop:
-		// A checkpoint covers what the guest sent before its RESUME. When that was is not known, so
-		// it is the earliest time possible.
+		// A checkpoint covers what the VM sent before its RESUME. The time of that RESUME is not
+		// known, so the event gets the earliest time possible.
 		t.events.publish(Event{Name: EventResume, Time: last.Time})
 	case !s.Running && s.Status != "inmigrate" && last.Name != EventStop:
 		t.events.publish(Event{Name: EventStop, Time: time.Now()})

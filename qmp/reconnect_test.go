@@ -11,8 +11,8 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// The connection to the monitor can end although QEMU lives: its guest may be the only copy. colod
-// connects again, and subscribers learn that the guest was stopped meanwhile.
+// The connection to the monitor can end although QEMU lives: its VM may be the only copy that is
+// left. colod connects again, and subscribers learn that the VM was stopped meanwhile.
 func TestLostConnectionIsNoDeath(t *testing.T) {
 	for name, end := range map[string]func(*qmptest.Conn) error{
 		"garbage": func(c *qmptest.Conn) error { return c.Raw("{]\r\n") },

@@ -17,7 +17,7 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// registry is the file that lets a restarted colod find its VM again. It is a hint: the process
+// registry is the file that lets a restarted colod find its QEMU again. It is a hint: the process
 // must still have the start time written here, and answer on the socket, to be adopted.
 type registry struct {
 	Format   int       `json:"format"` // registryFormat
@@ -42,7 +42,7 @@ type registry struct {
 
 const registryFormat = 1
 
-// write replaces the file in one step; after a crash there is the old or the new one, whole.
+// write replaces the file in one step; after a crash there is the old or the new file, whole.
 func (r *registry) write(dir string) error {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
@@ -73,8 +73,8 @@ func readRegistry(dir string) (registry, error) {
 	return r, nil
 }
 
-// find looks for the process of a colod that died before it could write down which it is. No other
-// one has the same command line: it has the names of this VM's sockets.
+// find looks for the QEMU of a colod that died before it could write down the PID. No other process
+// has the same command line, because it holds the names of this QEMU's sockets.
 func (r *registry) find() {
 	if boot, err := procstat.Boot(); err != nil || boot != r.Boot || len(r.Args) == 0 {
 		return
@@ -82,7 +82,7 @@ func (r *registry) find() {
 	line := []byte(strings.Join(r.Args, "\x00") + "\x00")
 	all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, path := range all {
-		if b, err := os.ReadFile(path); err != nil || !bytes.HasSuffix(b, line) { // it begins otherwise until it is in its cell
+		if b, err := os.ReadFile(path); err != nil || !bytes.HasSuffix(b, line) { // the command line begins differently until QEMU is in its sandbox
 			continue
 		}
 		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
@@ -103,8 +103,8 @@ func (r *registry) alive() bool {
 	return err == nil && s.Start == r.Start && !s.Ended()
 }
 
-// cleanRunDir removes what a dead VM left that would mislead; messages and console stay.
-// Every socket in the directory belongs to one VM and ends with it, so none needs to be named here.
+// cleanRunDir removes what a dead QEMU left that would mislead; messages and console stay. Every
+// socket in the directory belongs to one QEMU and ends with it, so none needs to be named here.
 func cleanRunDir(dir string) error {
 	var errs []error
 	left, err := filepath.Glob(filepath.Join(dir, atomicfile.Leftover(FileRegistry)))
@@ -138,8 +138,8 @@ func cleanRunDir(dir string) error {
 //
 // Landlock keeps a QEMU from files, but before version 9 not from sockets, and a monitor serves
 // whoever connects. So the names hold a key that only colod and the VM's own QEMU know: a QEMU
-// cannot list directories of others, nor ask the kernel for names of sockets (package cell). It has
-// 50 bits, and each guess takes a system call.
+// cannot list directories of others, nor ask the kernel for names of sockets (package sandbox). The
+// key has 50 bits, and each guess takes a system call.
 func socketName(file, key string) string {
 	if key == "" {
 		return file
@@ -147,11 +147,11 @@ func socketName(file, key string) string {
 	return strings.TrimSuffix(file, ".sock") + "-" + key
 }
 
-const keyLength = 10 // so that the longest name, agent's, fits behind maxRunDir bytes
+const keyLength = 10 // so that the longest name, the agent's socket, fits after maxRunDir bytes
 
 func newKey() string { return strings.ToLower(rand.Text()[:keyLength]) }
 
-// Socket is the path of a socket of the VM that is registered in dir, such as [FileQMP].
+// Socket is the path of a socket of the QEMU that is registered in dir, such as [FileQMP].
 func Socket(dir, file string) string {
 	r, err := readRegistry(dir)
 	if err != nil {
@@ -160,8 +160,8 @@ func Socket(dir, file string) string {
 	return filepath.Join(dir, socketName(file, r.Key))
 }
 
-// Identity names the very process of the VM that is registered in dir: it differs for every launch.
-// [ErrNoVM] if none runs.
+// Identity names the QEMU process that is registered in dir: it differs for every launch. It
+// returns [ErrNoVM] if none runs.
 func Identity(dir string) (string, error) {
 	r, err := readRegistry(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !r.alive() {

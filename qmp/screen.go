@@ -16,7 +16,7 @@ func (c *VMConfig) screenArgs() []string {
 	if !c.Screen {
 		return nil
 	}
-	// Many may look at once, whatever their viewers ask for.
+	// Many viewers may connect at once, even if one asks for exclusive access.
 	a := []string{"-vnc", "unix:" + c.socket(FileScreen) + ",share=ignore"}
 	return append(a, ScreenDevice(c.Args)...)
 }
@@ -68,7 +68,7 @@ func ExplainCostlyDisplay(args []string, screen bool, qemu Version) string {
 	return ""
 }
 
-// ScreenDevice is the device of a guest with a screen, unless QEMU's other arguments make one. The
+// ScreenDevice is the device of a VM with a screen, unless QEMU's other arguments make one. The
 // entry of a new VM names its display in those arguments, so that no other VM changes.
 func ScreenDevice(args []string) []string {
 	if hasDisplay(args) {

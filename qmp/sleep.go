@@ -2,10 +2,10 @@ package qmp
 
 import "strings"
 
-// SleepArgs are QEMU's arguments by which a machine offers its guest neither suspend to RAM (S3)
-// nor to disk (S4). A guest that is suspended to RAM is lost at the next checkpoint: QEMU 10.0 and
-// 11.1 abort, 7.2 cannot wake it. The properties are not in the state stream, so a copy may have
-// them although its primary, an adopted QEMU, has not.
+// SleepArgs are QEMU's arguments by which a VM offers its operating system neither suspend to RAM
+// (S3) nor to disk (S4). A VM that is suspended to RAM is lost at the next checkpoint: QEMU 10.0
+// and 11.1 abort, 7.2 cannot wake it. The properties are not in the state stream, so a secondary
+// may have them although its primary, an adopted QEMU, has not.
 func SleepArgs(machine string) []string {
 	device := "PIIX4_PM"
 	switch kind, _, _ := strings.Cut(strings.TrimPrefix(machine, "type="), ","); {

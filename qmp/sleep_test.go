@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestGuestsCannotSuspend: both sides of a pair have the same arguments, and what vm.args says
-// comes behind them.
+// TestGuestsCannotSuspend: both copies of a VM have the same arguments, and what vm.args says comes
+// behind them.
 func TestGuestsCannotSuspend(t *testing.T) {
 	for machine, device := range map[string]string{
 		"pc": "PIIX4_PM", "pc-i440fx-7.2": "PIIX4_PM", "type=pc,usb=off": "PIIX4_PM", "q35": "ICH9-LPC", "pc-q35-7.2,smm=off": "ICH9-LPC", "microvm": "",

@@ -13,19 +13,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A guest's state can be saved and loaded again: its memory and what its devices know, without the
-// disks. To QEMU both are ordinary migrations, with colod at the other end. So QEMU needs no right
-// to the file, and colod notices when there is no room for it.
+// A VM's state can be saved and loaded again: its memory and its devices' state, without the disks.
+// To QEMU both are ordinary migrations, with colod at the other end. So QEMU needs no right to the
+// file, and colod notices when there is no room for it.
 
-// streamName is what QEMU knows its end of the stream by.
+// streamName is the name (getfd) by which QEMU knows its end of the stream.
 const streamName = "colod-state"
 
-// SaveState writes the guest's state to w, and returns how long the guest was paused. It runs
-// meanwhile. Only in the end it is paused, and still is called. Then it runs on, whatever has come
-// of that.
+// SaveState writes the VM's state to w, and returns how long the VM was paused. The VM runs
+// meanwhile. It is paused only at the end, and the function still is called during that pause. Then
+// the VM resumes, whatever the outcome.
 //
-// If colod ends meanwhile, the guest runs on as well: QEMU sees to it when the stream breaks, and
-// [Adopt] if the guest is paused already.
+// If colod ends meanwhile, the VM keeps running as well: QEMU sees to it when the stream breaks,
+// and [Adopt] does if the VM is paused already.
 func (v *VM) SaveState(ctx context.Context, w io.Writer, still func(context.Context) error) (paused time.Duration, err error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -75,7 +75,7 @@ func stood(ev *Subscription) time.Duration {
 	}
 }
 
-// saveTo returns when the guest is paused and w has all of it.
+// saveTo returns when the VM is paused and w has all of its state.
 func (v *VM) saveTo(ctx context.Context, w io.Writer) error {
 	params := throttleParameters(true)
 	maps.Copy(params, map[string]any{"max-bandwidth": maxBandwidth, "downtime-limit": downtimeFirst})
@@ -99,14 +99,14 @@ func (v *VM) saveTo(ctx context.Context, w io.Writer) error {
 	if err := v.awaitSaved(ctx); err != nil {
 		in.Close()
 		if werr := <-written; werr != nil && !errors.Is(werr, net.ErrClosed) {
-			return werr // that is why
+			return werr // the write error is the cause
 		}
 		return err
 	}
 	return <-written
 }
 
-// awaitSaved follows the migration. A guest that changes its memory faster than it is written is
+// awaitSaved follows the migration. A VM that changes its memory faster than it is written is
 // paused when a quarter more than the whole memory has been written, which bounds the size of the
 // file.
 func (v *VM) awaitSaved(ctx context.Context) error {
@@ -140,7 +140,7 @@ func (v *VM) awaitSaved(ctx context.Context) error {
 	}
 }
 
-// goOn has the guest run on, as long as that takes QEMU: nobody else sees to it.
+// goOn resumes the VM, and retries as long as QEMU needs, because nobody else would resume it.
 func (v *VM) goOn(ctx context.Context) error {
 	for {
 		err := v.leaveColo()
@@ -158,8 +158,8 @@ func (v *VM) goOn(ctx context.Context) error {
 	}
 }
 
-// LoadState gives a VM the state that SaveState has written, and returns when its guest runs. The
-// VM was launched with [VMConfig.Loads]. After an error it is of no use.
+// LoadState gives a QEMU the state that SaveState has written, and returns when the VM runs. QEMU
+// must have been launched with [VMConfig.Loads]. After an error that QEMU is of no use.
 func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
@@ -168,7 +168,7 @@ func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 		v.endStream()
 		return nil
 	}
-	select { // QEMU ends if it cannot load the state, and only its last words say why. Its connections close before.
+	select { // QEMU ends if it cannot load the state, and only its last messages say why. Its connections close before.
 	case <-v.Exited():
 		err = fmt.Errorf("%w: %s", ErrVMDied, v.DeathReport())
 	case <-time.After(endTimeout):
@@ -177,8 +177,8 @@ func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 	return fmt.Errorf("load the VM's memory: %w", err)
 }
 
-// endTimeout is how long a QEMU may take to end that has closed its connections: it gives the
-// guest's memory back first.
+// endTimeout is how long a QEMU that has closed its connections may take to end: it gives the VM's
+// memory back first.
 const endTimeout = 5 * time.Second
 
 func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
@@ -187,7 +187,7 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 		return err
 	}
 	defer out.Close()
-	// Its node announces the guest's address.
+	// The host announces the VM's address, so QEMU must not.
 	if err := v.mon.Run(ctx, "migrate-set-parameters", map[string]int{"announce-rounds": 0}, nil); err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 	if _, err := io.Copy(out, r); err != nil {
 		return errors.Join(ctx.Err(), err)
 	}
-	out.Close() // QEMU waits for what is missing of a file that is not whole
+	out.Close() // else QEMU would wait for the rest of a truncated file
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
@@ -207,7 +207,7 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 		case err != nil:
 			return err
 		case m.Status == "completed":
-			return v.goOn(ctx) // it is paused if it was when the end of its state was saved
+			return v.goOn(ctx) // the VM is paused if it was paused when the end of its state was saved
 		case m.Status == "failed":
 			return errors.New(m.ErrorDesc)
 		}
@@ -224,7 +224,7 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 // stream gives QEMU one end of a connection for the next migration, which is an ordinary one, and
 // returns the other end.
 func (v *VM) stream(ctx context.Context, slows bool) (net.Conn, error) {
-	// MIGRATION events would tell of somebody else's migration.
+	// MIGRATION events would be taken for somebody else's migration.
 	if err := v.setCapability(ctx, capability{"x-colo", false}, capability{"return-path", false}, capability{"events", false}, capability{"auto-converge", slows}); err != nil {
 		return nil, err
 	}
@@ -244,15 +244,15 @@ func (v *VM) stream(ctx context.Context, slows bool) (net.Conn, error) {
 	return net.FileConn(ours)
 }
 
-// endStream makes QEMU tell of somebody else's migrations again.
+// endStream makes QEMU report somebody else's migrations again.
 func (v *VM) endStream() {
 	ctx, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	defer cancel()
 	_ = v.setCapabilities(ctx, false, true) // the next colod does it as well
 }
 
-// notePause tells the next colod that the guest may be paused by this one, which was to have it run
-// on.
+// notePause records in the registry that this colod may have paused the VM and means to resume it.
+// If colod dies, the next one resumes the VM.
 func (v *VM) notePause(on bool) error {
 	reg := v.reg
 	if reg.Paused = on; v.cfg.RunDir == "" {

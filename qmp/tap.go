@@ -13,9 +13,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// openTaps opens the taps of the guest's network cards for QEMU, and has its arguments name them by
-// descriptor. QEMU itself may open none: that of a guest that does not run at the moment would be
-// free for everybody.
+// openTaps opens the taps of the VM's network cards for QEMU, and has its arguments name them by
+// descriptor. QEMU itself may open no tap, because it could then take the tap of any VM that is not
+// running.
 func (c *VMConfig) openTaps(args []string) (taps []*os.File, err error) {
 	for i, n := range c.nics() {
 		f, err := openTap(n.Tap)
@@ -24,7 +24,7 @@ func (c *VMConfig) openTaps(args []string) (taps []*os.File, err error) {
 			return nil, fmt.Errorf("open tap %s for QEMU: %w", n.Tap, err)
 		}
 		taps = append(taps, f)
-		args[slices.Index(args, tapOption(i, n))] = fmt.Sprintf("tap,id=net%d,fd=%d,vhost=off", i, 3+i) // behind those of exec.Cmd's
+		args[slices.Index(args, tapOption(i, n))] = fmt.Sprintf("tap,id=net%d,fd=%d,vhost=off", i, 3+i) // after stdin, stdout and stderr
 	}
 	return taps, nil
 }

@@ -23,7 +23,7 @@ const maxLine = 16 << 20
 
 // transport is the QMP wire: one JSON object per line each way, replies matched to commands by id
 // (QEMU docs/interop/qmp-spec). One goroutine reads for the whole life of the connection and waits
-// for nobody. docs/decisions/README.md says why this is not a library's.
+// for nobody. docs/decisions/README.md says why this is not taken from a library.
 type transport struct {
 	conn    net.Conn
 	version Version
@@ -102,7 +102,7 @@ func newTransport(ctx context.Context, conn net.Conn, events *fanout) (*transpor
 	return t, nil
 }
 
-// within runs the first words on a connection, which end with ctx.
+// within runs talk, the first exchange on a connection, and interrupts it when ctx ends.
 func (t *transport) within(ctx context.Context, talk func() error) error {
 	stop := context.AfterFunc(ctx, func() { t.conn.SetDeadline(time.Unix(1, 0)) })
 	err := talk()
@@ -162,8 +162,8 @@ func (t *transport) ask(r *bufio.Reader, name string, args any) (json.RawMessage
 }
 
 // send registers and writes one command. The end of ctx ends a write that blocks, but never the
-// connection: it may be the only hold on the only copy of a guest. A command of which a part is
-// written goes on with the next one; one that is not begun is taken back.
+// connection: it may be the only hold on the only copy of a VM. A command of which a part is
+// written is completed with the next command; a command that is not begun is taken back.
 func (t *transport) send(ctx context.Context, name string, args any, oob bool) (*call, error) {
 	cmd := command{Execute: name, Args: args}
 	if oob {
@@ -187,7 +187,7 @@ func (t *transport) send(ctx context.Context, name string, args any, oob bool) (
 	t.calls[c.id] = c
 	before := len(t.unsent)
 	b = append(append(t.unsent, b...), '\n')
-	t.primed = nil         // it is carried out now
+	t.primed = nil         // this write completes the primed command
 	d, _ := ctx.Deadline() // it may have passed by now
 	t.conn.SetWriteDeadline(d)
 	n, err := t.conn.Write(b)
@@ -298,14 +298,14 @@ func (t *transport) close(err error) error {
 	return cerr
 }
 
-// lose ends the connection.
+// lose ends the connection after an error. The transport may connect again.
 func (t *transport) lose(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.fail(err)
 }
 
-// fail is lose for who has t.mu.
+// fail is lose for a caller that holds t.mu.
 func (t *transport) fail(err error) error {
 	if t.err != nil {
 		return nil
@@ -326,7 +326,7 @@ func (t *transport) fail(err error) error {
 	return cerr
 }
 
-// over tells that no connection follows; needs t.mu.
+// over signals that no connection follows; needs t.mu.
 func (t *transport) over() {
 	select {
 	case <-t.done:

@@ -55,7 +55,7 @@ const Works = "7.2, 10.0.13, 10.2.2 or 11.1"
 //
 // 7.2.22, 10.0.13, 10.2.2 and 11.1.4 work, and 10.0.2 does not. The faulty versions are those
 // without QEMU's commits 0b5bf4ea76 (the ordinary migration) and 2cc637f1ea (the abort). Emulated
-// guests meet more faults of QEMU's, for which the lab has a shim.
+// VMs meet more faults of QEMU's, for which the lab has a shim.
 func (v Version) Support() (Support, string) {
 	switch {
 	case v.Major == 7 && v.Minor == 2, v.Major == 11 && v.Minor == 1:

@@ -13,8 +13,8 @@ import (
 	"colod/internal/hardware"
 )
 
-// Accel chooses how guest instructions run. The zero value is invalid: a pair's two nodes must run
-// the same, so it is decided once and not guessed here.
+// Accel chooses how the VM's instructions run. The zero value is invalid: both hosts of a VM must
+// use the same accelerator, so it is decided once and not guessed here.
 type Accel uint8
 
 const (
@@ -33,58 +33,59 @@ func (a Accel) String() string {
 	return fmt.Sprintf("Accel(%d)", uint8(a))
 }
 
-// VMConfig describes one side of a pair. But for RunDir and Tap both sides must have the same, or
-// the state of one does not fit the other.
+// VMConfig describes the QEMU of one copy of a VM. Except for RunDir and Tap, both copies must have
+// the same values, or the state of one does not fit the other.
 type VMConfig struct {
-	Name    string // pair's name: letters, digits, "-", "_", "."; shown in the process list
+	Name    string // the VM's name: letters, digits, "-", "_", "."; shown in the process list
 	Binary  string // QEMU; default qemu-system-x86_64, looked up in PATH
 	Accel   Accel
 	Machine string // default "pc"
 	CPU     string // default "qemu64" with TCG, "host" with KVM
-	// SameCPU gives QEMU the CPU to the letter, for the copy of a VM that was launched with it.
-	// Else KVM's guests get it without what makes their timers late after a takeover.
+	// SameCPU passes CPU to QEMU unchanged, for the copy of a VM that was launched with that model.
+	// Otherwise a VM with KVM loses the flags that make its timers late after a takeover.
 	SameCPU bool
-	Memory  int64  // bytes of guest RAM, a multiple of 1 MiB, at least 1 MiB
+	Memory  int64  // bytes of VM RAM, a multiple of 1 MiB, at least 1 MiB
 	SMP     int    // vCPUs; default 1
 	Kernel  string // file; empty: the firmware boots
 	Initrd  string // file; only with Kernel
 	Append  string // kernel command line; only with Kernel
 	Tap     string // existing tap interface; empty: no NIC
-	MAC     string // of the guest's NIC; needed with Tap
+	MAC     string // of the VM's NIC; needed with Tap
 	Tunnels bool   // the NIC offers segmentation of tunnelled TCP where QEMU does: for the copy of a VM that may use it
 	// NICPlace is the NIC's place on the PCI bus: "03.0", or "01:00.0" on a PCI Express machine;
 	// "": the first free one.
 	NICPlace string
 	NICModel string // QEMU's device, see [NIC]
-	Agent    bool   // a port for the guest's agent, with its socket in RunDir
+	Agent    bool   // a port for the guest agent, with its socket in RunDir
 	MoreNICs []NIC  // further network cards, behind the first one
 	Args     []string
 	CDROMs   []string  // images of CDs, see [CDROMArgs]
 	BootCD   bool      // the last CD is first in the boot order
-	Firmware *Firmware // UEFI's; nil: the guest boots by BIOS
+	Firmware *Firmware // UEFI's; nil: the VM boots by BIOS
 	Screen   bool      // a screen and a keyboard, at [FileScreen]
-	Crashes  bool      // crashes of the guest are reported, see [CrashArgs]
+	Crashes  bool      // crashes of the VM are reported, see [CrashArgs]
 	Env      []string  // KEY=VALUE added to the environment, such as LD_PRELOAD
 
-	Traits hardware.Traits // chosen at the guest's boot
+	Traits hardware.Traits // chosen at the VM's boot
 
-	// Allocator is a library that QEMU has its memory from, such as [Jemalloc]; empty: the C
+	// Allocator is a memory allocator to preload into QEMU, such as [Jemalloc]; empty: the C
 	// library's.
 	Allocator string
 
-	Loads bool // the guest waits for its state, see [VM.LoadState]
+	Loads bool // QEMU waits for the VM's saved state, see [VM.LoadState]
 
 	// Reach is what QEMU may use although nothing in its command line says so: paths,
 	// [ReachNetwork], or [ReachEverything].
 	Reach []string
 	Later []string // directories of files that QEMU opens while it runs
-	// Private are files and directories of others, which QEMU may not reach by what an image says.
+	// Private are files and directories of others, which QEMU may not reach even if an image names
+	// them.
 	Private []string
 	// Backing lists the backing files that QEMU may read.
 	Backing BackingList
 
-	// RunDir belongs to this VM alone: sockets, registry, QEMU's messages, guest console. Made if
-	// absent, mode 0700. Its path may have 90 bytes at most (unix socket addresses are short).
+	// RunDir belongs to this QEMU alone: sockets, registry, QEMU's messages, the VM's console. Made
+	// if absent, mode 0700. Its path may have 90 bytes at most (unix socket addresses are short).
 	RunDir string
 	// StartTimeout bounds the time from exec to an answering monitor. Default 75 s.
 	StartTimeout time.Duration
@@ -92,29 +93,29 @@ type VMConfig struct {
 	key string // in the names of the sockets, see socketName
 }
 
-// NIC is a network card of a guest; see Tap, MAC and NICPlace of [VMConfig]. Model is "e1000e" for
-// a guest without drivers of virtio.
+// NIC is a network card of a VM; see Tap, MAC and NICPlace of [VMConfig]. Model is "e1000e" for a
+// VM without drivers of virtio.
 type NIC struct{ Tap, MAC, Place, Model string }
 
-// Files in a VM's run directory. The sockets of a VM that colod has started have a key in their
+// Files in a VM's run directory. The sockets of a QEMU that colod has started have a key in their
 // names, see [Socket].
 const (
 	FileRegistry = "vm.json"     // what Adopt needs
 	FileQMP      = "qmp.sock"    // main monitor
 	FileOOB      = "oob.sock"    // second monitor, for emergencies
 	FileLog      = "qemu.log"    // QEMU's stdout and stderr
-	FileConsole  = "console.log" // what the guest printed on its first serial port
+	FileConsole  = "console.log" // what the VM printed on its first serial port
 	FileAgent    = "agent.sock"  // guest agent
 	FileSnapshot = "disks.sock"  // disks as they were when a backup began
 
-	FileConsoleIn  = "console.in"  // pipe: what is typed there
+	FileConsoleIn  = "console.in"  // pipe: the input of that serial port
 	fileConsoleOut = "console.out" // leads nowhere
-	FileScreen     = "vnc.sock"    // guest's screen and keyboard, in VNC's protocol (RFC 6143)
+	FileScreen     = "vnc.sock"    // VM's screen and keyboard, in VNC's protocol (RFC 6143)
 )
 
 // VM is a running QEMU. All methods are safe for use by many goroutines.
 type VM struct {
-	cfg  VMConfig // only Name and RunDir are set for a VM that colod did not start
+	cfg  VMConfig // only Name and RunDir are set for a QEMU that colod did not start
 	reg  registry
 	proc *process
 	mon  *Monitor
@@ -131,30 +132,30 @@ type VM struct {
 	consoleMu sync.Mutex // one change of the serial port's backend at a time
 }
 
-// Name is the pair's name.
+// Name is the VM's name.
 func (v *VM) Name() string { return v.reg.Name }
 
 // PID of the QEMU process.
 func (v *VM) PID() int { return v.proc.pid }
 
-// RunDir is the VM's run directory; empty for a VM adopted by its socket alone.
+// RunDir is QEMU's run directory; empty for a QEMU adopted by its socket alone.
 func (v *VM) RunDir() string { return v.cfg.RunDir }
 
-// Monitor is the main monitor connection. It does not change during the life of a VM value, and is
-// made again when it is lost.
+// Monitor is the main monitor connection. It does not change during the life of a [VM], and is made
+// again when it is lost.
 func (v *VM) Monitor() *Monitor { return v.mon }
 
 // Version of QEMU.
 func (v *VM) Version() Version { return v.mon.Version() }
 
-// Accel is "kvm" or "tcg"; empty for a VM that colod did not start.
+// Accel is "kvm" or "tcg"; empty for a QEMU that colod did not start.
 func (v *VM) Accel() string { return v.reg.Accel }
 
-// Traits are those that every copy of the VM must have.
+// Traits are the hardware traits that every copy of the VM must have.
 func (v *VM) Traits() hardware.Traits { return hardware.ReadTraits(v.reg.Args) }
 
-// Stays reports whether QEMU is there, paused, after its guest has switched itself off, as libvirt
-// wants it: it may be reset then.
+// Stays reports whether QEMU stays, paused, after its VM has switched itself off, as libvirt wants
+// it: the VM may be reset then.
 func (v *VM) Stays() bool {
 	for i, a := range v.reg.Args {
 		name, ok := strings.CutPrefix(a, "-")
@@ -169,7 +170,7 @@ func (v *VM) Stays() bool {
 // Subscribe is short for Monitor().Subscribe.
 func (v *VM) Subscribe(n int) *Subscription { return v.mon.Subscribe(n) }
 
-// Died is closed as soon as the VM is known to be lost: its process has ended or is being ended. It
+// Died is closed as soon as QEMU is known to be lost: its process has ended or is being ended. It
 // may need a moment more to be gone: see [VM.Exited]. The end of the monitor's connection says
 // nothing of that.
 func (v *VM) Died() <-chan struct{} { return v.proc.died }
@@ -189,7 +190,7 @@ func (v *VM) DeathReport() string {
 // LogTail returns the last lines (1 KiB at most) that QEMU wrote, joined by "; ".
 func (v *VM) LogTail() string { return logTail(v.reg.Log) }
 
-// Kill ends the process at once (SIGKILL) and returns when it is gone. Killing a dead VM is no
+// Kill ends the process at once (SIGKILL) and returns when it is gone. Killing a dead QEMU is no
 // error.
 func (v *VM) Kill(ctx context.Context) error {
 	if err := v.proc.kill(); err != nil {
@@ -203,7 +204,7 @@ func (v *VM) Kill(ctx context.Context) error {
 	}
 }
 
-// Close lets go of the VM without touching it: connections and handles only. It goes on running and
+// Close lets go of QEMU without touching it: connections and handles only. QEMU keeps running and
 // can be adopted again.
 func (v *VM) Close() error {
 	if v.unguard != nil {
@@ -225,7 +226,7 @@ func (v *VM) closeMonitors() error {
 	return errors.Join(errs...)
 }
 
-// Remove deletes a dead VM's sockets and registry from its run directory; logs stay.
+// Remove deletes a dead QEMU's sockets and registry from its run directory; logs stay.
 func (v *VM) Remove() error {
 	select {
 	case <-v.proc.exited:

@@ -56,21 +56,22 @@ const (
 	chunkFailed = 1 << 15
 )
 
-// maxStatus is for how much the server is asked at a time where data are: it looks that up in
-// between its other work.
+// maxStatus is the most bytes for which one request asks where the data are, because the server
+// looks that up between its other work.
 const maxStatus = 1 << 30
 
 // maxExtents bounds how many extents are taken at a time; QEMU sends an eighth of that.
 const maxExtents = 1 << 20
 
-// mostZeros are under way at a time: QEMU works on 16, and the others fit into the socket.
+// mostZeros writes of zeros are under way at a time: QEMU works on 16, and the others fit into the
+// socket.
 const mostZeros = 64
 
 // maxText bounds what is read of a message that is not data.
 const maxText = 64 << 10
 
-// Error is a request that the server has refused or could not carry out; the connection can be used
-// further.
+// Error is a request that the server has refused or could not carry out; the connection stays
+// usable.
 type Error struct {
 	Errno syscall.Errno
 	Text  string // the server's words; may be empty
@@ -85,20 +86,20 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Errno }
 
-// Client is a connection to one export. Its methods must not be called at the same time, but for
+// Client is a connection to one export. Its methods must not be called at the same time, except for
 // Close.
 type Client struct {
 	conn   net.Conn
 	size   int64
 	handle uint64
-	first  uint64 // of the requests under way, up to handle
+	first  uint64 // the first handle of the requests under way, which go up to handle
 	zones  bool   // the server tells where data are
-	bitmap string // Data tells where this one is set instead; "" for none
+	bitmap string // the dirty bitmap that Data reports in place of the allocation; "" for none
 	head   [32]byte
 }
 
-// Dial opens an export of the server on the unix socket sock. Whoever ends a request that hangs
-// closes the client.
+// Dial opens an export of the server on the unix socket sock. To end a request that hangs, close
+// the client.
 func Dial(ctx context.Context, sock, export string) (*Client, error) {
 	return dial(ctx, sock, export, "")
 }
@@ -124,7 +125,7 @@ func dial(ctx context.Context, sock, export, bitmap string) (*Client, error) {
 	return c, nil
 }
 
-// Size is that of the export, in bytes.
+// Size is the size of the export, in bytes.
 func (c *Client) Size() int64 { return c.size }
 
 // Close ends the connection, and a request under way with an error.
@@ -164,7 +165,7 @@ func (c *Client) shake(export string) error {
 		return err
 	}
 	known := false
-	name = append(name, 0, 0) // no further questions
+	name = append(name, 0, 0) // no requests for further information
 	err = c.option(optGo, name, func(_ uint32, info []byte) {
 		if len(info) >= 12 && binary.BigEndian.Uint16(info) == infoExport {
 			c.size, known = int64(binary.BigEndian.Uint64(info[2:])), true
@@ -178,7 +179,7 @@ func (c *Client) shake(export string) error {
 
 var errRefused = errors.New("the server refuses it")
 
-// option sends one and waits until it is granted.
+// option sends a handshake option, and waits until the server grants it.
 func (c *Client) option(opt uint32, data []byte, info func(kind uint32, text []byte)) error {
 	b := binary.BigEndian.AppendUint64(nil, magicOption)
 	b = binary.BigEndian.AppendUint32(b, opt)
@@ -292,7 +293,7 @@ func (c *Client) Read(p []byte, off int64) (hole bool, err error) {
 // Range is a part of an export.
 type Range struct{ Off, Len int64 }
 
-// Zero writes zeros to all of them, each at most 2 GiB long.
+// Zero writes zeros to all ranges, each at most 2 GiB long.
 func (c *Client) Zero(all ...Range) error {
 	var refused error
 	for len(all) > 0 {
@@ -357,8 +358,8 @@ func (c *Client) done() (refused, err error) {
 	}
 }
 
-// Data calls do for each part of the export that may hold something else than zeros, in their
-// order. The server looks that up without reading them. Where it does not know, that is all.
+// Data calls do for each part of the export that may hold anything but zeros, in their order. The
+// server looks that up without reading them. If the server cannot tell, do gets the whole export.
 func (c *Client) Data(do func(Range)) error {
 	if !c.zones {
 		do(Range{0, c.size})
@@ -390,7 +391,7 @@ func (c *Client) data(off, n int64, do func(Range)) (got int64, err error) {
 				return 0, err
 			}
 		case kind == chunkStatus && length >= 12 && length%8 == 4 && length/8 <= maxExtents:
-			if _, err := c.read(4); err != nil { // the only context
+			if _, err := c.read(4); err != nil { // skips the ID of the only context
 				return 0, err
 			}
 			for range length / 8 {
@@ -419,8 +420,8 @@ func (c *Client) data(off, n int64, do func(Range)) (got int64, err error) {
 	}
 }
 
-// chunk reads the head of an answer's next part. A simple answer, which has none, is one without
-// content.
+// chunk reads the head of an answer's next part. A simple answer, which has no parts, counts as a
+// part without content.
 func (c *Client) chunk() (kind uint16, done bool, n uint32, err error) {
 	h, err := c.read(16)
 	if err != nil {
@@ -452,7 +453,7 @@ func (c *Client) chunk() (kind uint16, done bool, n uint32, err error) {
 // asked reports whether an answer is to a request under way. Of several, any may come first.
 func (c *Client) asked(handle uint64) bool { return c.first <= handle && handle <= c.handle }
 
-// failure reads the content of an answer that tells of an error.
+// failure reads the content of an answer that reports an error.
 func (c *Client) failure(n uint32) (refused, err error) {
 	b, err := c.text(n)
 	if err != nil {

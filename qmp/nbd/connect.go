@@ -12,7 +12,7 @@ import (
 // QEMU waits for all disk requests to end in each checkpoint, and in each change of its block
 // graph. Since 8.2 it also accepts NBD clients during such a drain, but does not tell them to rest
 // (nbd_drained_begin in nbd/server.c; seen with 10.0 and 11.1). It then waits for as long as that
-// client is connected, and the VM and the monitor stand still.
+// client is connected, and the VM and the monitor hang.
 //
 // So a new connection counts only when QEMU's monitor has answered after the handshake. If that
 // takes long, the connection is closed, which ends such a drain, and made again.

@@ -2,7 +2,7 @@ package nbd
 
 import "encoding/binary"
 
-// Request is the header of one that a client has sent.
+// Request is the header of a request that a client has sent.
 type Request struct {
 	Range
 	Cookie  uint64
@@ -52,7 +52,7 @@ func parseRequest(h []byte) Request {
 }
 
 // Follower follows what a client sends far enough to tell its requests apart. What it does not
-// understand ends that, not the connection.
+// understand ends the following, not the connection.
 type Follower struct {
 	// Asked is called for each request, before its data have passed.
 	Asked func(Request)

@@ -16,11 +16,11 @@ import (
 // freezes the VM for good, even if it disconnects afterwards. One that has disconnected before does
 // no harm.
 
-// handshakes are those under way in this process.
+// handshakes are the NBD handshakes under way in this process.
 var handshakes = struct {
 	sync.Mutex
-	servers  map[net.Conn]int // the process ID of each one's server
-	stopping []int            // the same of the servers that are being stopped
+	servers  map[net.Conn]int // the process ID of each connection's server
+	stopping []int            // the process IDs of the servers that are being stopped
 }{servers: map[net.Conn]int{}}
 
 // A server's process is known only after connecting. So a new connection waits while any server is
@@ -31,7 +31,7 @@ const mostStopWait = time.Second
 var errStopping = errors.New("the NBD server is being stopped")
 
 // EndHandshakes closes the connections that are in their handshake with a process. It refuses new
-// ones until stopped is called.
+// connections until stopped is called.
 func EndHandshakes(pid int) (stopped func()) {
 	h := &handshakes
 	h.Lock()
@@ -60,7 +60,7 @@ func beginHandshake(ctx context.Context, sock string) (conn net.Conn, pid int, e
 		h.Unlock()
 		time.Sleep(time.Millisecond)
 	}
-	if conn, err = (&net.Dialer{}).DialContext(ctx, "unix", sock); err != nil { // it does not wait for the server
+	if conn, err = (&net.Dialer{}).DialContext(ctx, "unix", sock); err != nil { // a dial does not wait for the server
 		return nil, 0, err
 	}
 	pid, _ = netconn.FindPeerPID(conn) // with an error it is 0, which nobody guards

@@ -12,7 +12,7 @@ import (
 // This file serves an image with qemu-nbd, for tests that need QEMU's NBD server and no VM.
 
 // ServeNBD exports an image under a name on the unix socket sock, until the test ends. args are
-// those of qemu-nbd for the image.
+// qemu-nbd's arguments for the image.
 func ServeNBD(t *testing.T, sock, export string, args ...string) {
 	t.Helper()
 	need.Programs(t, "qemu-nbd")

@@ -38,8 +38,8 @@ func UseBuild(t *testing.T, b Build) {
 	wrap(t, "qemu-system-x86_64", "args=(\"$@\")\n"+string(b)+"\nexec \"$real\" \"${args[@]}\"")
 }
 
-// UseProxmox puts the QEMU of Proxmox VE in front of the installed one for the rest of the test. It
-// takes no out-of-band commands, and its qemu-img info ends with status 0 if it cannot open the
+// UseProxmox puts the QEMU of Proxmox VE in front of the installed QEMU for the rest of the test.
+// It takes no out-of-band commands, and its qemu-img info ends with status 0 if it cannot open the
 // image.
 func UseProxmox(t *testing.T) {
 	t.Helper()
@@ -48,7 +48,7 @@ func UseProxmox(t *testing.T) {
 	wrap(t, "qemu-img", `[[ $1 == info ]] || exec "$real" "$@"`+"\n"+`"$real" "$@"; exit 0`)
 }
 
-// withoutOutOfBand makes a copy of QEMU in which the capability has another name.
+// withoutOutOfBand makes a copy of QEMU in which the out-of-band capability has another name.
 func withoutOutOfBand(t *testing.T) {
 	t.Helper()
 	real, err := exec.LookPath("qemu-system-x86_64")

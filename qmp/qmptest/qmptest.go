@@ -1,6 +1,6 @@
 // Package qmptest is a fake QEMU monitor for unit tests: a unix socket that speaks the QEMU Machine
-// Protocol as far as a text script or a function says. It is no QEMU: what real ones do is tested
-// with real ones.
+// Protocol as far as a text script or a function says. It is no QEMU: what a real QEMU does is
+// tested with a real QEMU.
 package qmptest
 
 import (
@@ -69,7 +69,7 @@ func id(cmd Command) string {
 	return `, "id": ` + string(cmd.ID)
 }
 
-// Greeting is that of a QEMU 7.2.22.
+// Greeting is the greeting of a QEMU 7.2.22.
 const Greeting = `{"QMP": {"version": {"qemu": {"micro": 22, "minor": 2, "major": 7}, "package": "fake"}, "capabilities": ["oob"]}}`
 
 // Serve listens on a new unix socket and serves each client, one at a time, with a call of handle

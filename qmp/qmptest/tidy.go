@@ -20,16 +20,15 @@ const tidyEnv = "COLOD_TEST_TIDY"
 
 // Tidy gives the tests of a package a directory of their own for temporary files, for TestMain. A
 // second process removes it when the first one has ended, in whatever way: also by a time limit,
-// Ctrl-C or SIGKILL, after which no test cleans up. Before, it ends all processes that have to do
-// with the directory, and takes away what is mounted there. The returned function does all of this
-// at once.
+// Ctrl-C or SIGKILL, after which no test cleans up. Before that, it ends all processes that use the
+// directory, and unmounts what is mounted there. The returned function does all of this at once.
 func Tidy() (end func()) {
 	if dir := os.Getenv(tidyEnv); dir != "" {
-		_, _ = io.Copy(io.Discard, os.Stdin) // until nobody has the other end
+		_, _ = io.Copy(io.Discard, os.Stdin) // until the test process has closed the pipe or ended
 		tidy(dir)
 		os.Exit(0)
 	}
-	dir, err := os.MkdirTemp("", "colod-*-t") // short, as sockets are made there; none is the beginning of another
+	dir, err := os.MkdirTemp("", "colod-*-t") // short, as sockets are made there; the suffix keeps one name from being a prefix of another
 	if err != nil {
 		panic(err)
 	}
@@ -40,7 +39,7 @@ func Tidy() (end func()) {
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), tidyEnv+"="+dir)
 	cmd.Stdin = in
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C is not for it
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // Ctrl-C must not reach the second process
 	if err := cmd.Start(); err != nil {
 		panic(err)
 	}
@@ -73,8 +72,8 @@ func tidy(dir string) {
 	}
 }
 
-// endProcesses kills those that have the directory in their arguments or their environment, as all
-// have that the tests start. It returns how many there were.
+// endProcesses kills the processes that have the directory in their arguments or their environment,
+// as all processes that the tests start have. It returns how many there were.
 func endProcesses(dir string) (n int) {
 	all, _ := filepath.Glob("/proc/[0-9]*")
 	for _, p := range all {
