@@ -395,7 +395,8 @@ func inNumber(e *Evidence) (Cause, bool) {
 // processors do that a little more often.
 const NeighbouringNumbers = "neighbouring numbers"
 
-// closeNumbers are apart by no more than the requests that a guest serves at once.
+// closeNumbers is the largest distance at which two numbers count as close: the number of requests
+// that a VM serves at once.
 const closeNumbers = 64
 
 func neighbours(p, s string) string {

@@ -192,8 +192,8 @@ func (c *Collector) pass() {
 	c.untold = c.untold[:0]
 }
 
-// Diverged takes a divergence; the exact one of the same number may follow. v is copied; its bytes
-// are kept. card names the network card of a guest that has several.
+// Diverged takes a divergence. An exact divergence with the same number may follow. v is copied,
+// but its bytes are kept. card names the network card, if the VM has several.
 func (c *Collector) Diverged(v *compare.Divergence, generation uint64, card, request string) {
 	c.tell(item{kind: itemDiverged, v: *v, generation: generation, card: card, request: request})
 }
@@ -206,8 +206,9 @@ func (c *Collector) CheckpointBegun(n uint64, reasons []string) {
 	c.tell(item{kind: itemBegun, n: n, reasons: reasons})
 }
 
-// CheckpointDone says that checkpoint n is complete: the guest stood still for stop, what it covers
-// was released cost after the request, and bytes of state were sent.
+// CheckpointDone records that checkpoint n is complete. stop is how long the VM was paused, cost is
+// the time from the request until the covered output was released, and bytes is how much state was
+// sent.
 func (c *Collector) CheckpointDone(n uint64, stop, cost time.Duration, bytes uint64) {
 	c.tell(item{kind: itemDone, n: n, stop: stop, cost: cost, bytes: bytes})
 }

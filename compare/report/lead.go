@@ -6,6 +6,8 @@ import (
 	"slices"
 )
 
+// This file writes the verdict of a summary: the one step that would help the VM most.
+
 // findBestStep returns the one thing that would help most while the VM serves, and a report that
 // shows its cause. That is nil if nothing would help.
 func (s *Summary) findBestStep() (best step, example *Report) {

@@ -45,7 +45,7 @@ func inMQTT(e *Evidence) (Cause, bool) {
 			return cause(KindStatistics, "", false), true
 		case first.kind == mqttConnAck: // with a client identifier that the broker has drawn
 			return cause(KindSession, "", false), true
-		case e.Flow.Outgoing && first.kind == mqttPublish && e.At >= first.body: // the guest's own values
+		case e.Flow.Outgoing && first.kind == mqttPublish && e.At >= first.body: // the VM's own values
 			return e.within(first.body, first.end).plain()
 		}
 		return cause(KindOrder, "", false), true

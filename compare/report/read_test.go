@@ -106,8 +106,8 @@ func TestManyLastAreStreamed(t *testing.T) {
 	}
 }
 
-// TestOpenDecodesLittle: a colod that starts opens the reports of all its pairs, and does not
-// decode them all for that.
+// TestOpenDecodesLittle: a colod that starts opens the reports of all its VMs, and does not decode
+// them all for that.
 func TestOpenDecodesLittle(t *testing.T) {
 	dir := t.TempDir()
 	fill(t, dir, Limits{}, 2000)

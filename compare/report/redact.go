@@ -8,9 +8,9 @@ import (
 	"colod/compare"
 )
 
-// Payload says what of the guests' payload may leave the memory of the data path: in reports, in
-// the status, and in recordings. Logs never hold any of it. Whoever passes on what a guest has sent
-// asks here.
+// Payload says how much of the VMs' payload may leave the memory of the data path: in reports, in
+// the status, and in recordings. Logs never hold any payload. All code that passes on what a VM has
+// sent must ask this type.
 type Payload string
 
 // What of the payload is written.

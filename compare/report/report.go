@@ -19,7 +19,7 @@ const Version = 1
 // Report is one divergence. Its JSON form is documented in docs/reference/report-schema.json.
 type Report struct {
 	Version    int       `json:"version"`
-	Number     uint64    `json:"number"` // grows by one with each report of a pair on a node
+	Number     uint64    `json:"number"` // grows by one with each report of a VM on a host
 	Time       time.Time `json:"time"`   // when the divergence was found
 	Node       string    `json:"node"`
 	Pair       string    `json:"pair"`
@@ -30,7 +30,7 @@ type Report struct {
 	Overtaken  bool      `json:"overtaken,omitempty"` // the secondary had gone on without this output
 	Passed     bool      `json:"passed,omitempty"`    // the secondary sent other output while this one waited
 	Cause      Cause     `json:"cause"`
-	Card       string    `json:"card,omitempty"` // MAC address of the network card; absent if the guest has one only
+	Card       string    `json:"card,omitempty"` // MAC address of the network card; absent if the VM has only one
 	Flow       Flow      `json:"flow"`
 	Position   Position  `json:"position"`
 	Bytes      *Bytes    `json:"bytes,omitempty"`
@@ -74,7 +74,7 @@ type Cause struct {
 	isRevealed bool // views show Field as it is
 }
 
-// Flow names a connection, from the guest's side.
+// Flow names a connection, from the VM's side.
 type Flow struct {
 	Kind      string `json:"kind"` // tcp, udp, icmp, nd, arp, group, fragment, ip, other; empty when no flow is concerned
 	Guest     string `json:"guest,omitempty"`
@@ -85,7 +85,7 @@ type Flow struct {
 	Protocol  uint8  `json:"protocol,omitempty"` // of IP
 	VLAN      uint32 `json:"vlan,omitempty"`     // 4096 + the inner tag's number, and the same of the outer one times 65536
 	Service   string `json:"service,omitempty"`  // name of the well-known port
-	// Outgoing says that the guest is the client of the connection.
+	// Outgoing says that the VM is the client of the connection.
 	Outgoing bool   `json:"outgoing,omitempty"`
 	Text     string `json:"text,omitempty"`
 }
@@ -130,7 +130,7 @@ type Timing struct {
 // Checkpoint is what healed a divergence, and what it cost.
 type Checkpoint struct {
 	Number   uint64   `json:"number"`
-	StopMS   float64  `json:"stop_ms"`   // the guest stood still
+	StopMS   float64  `json:"stop_ms"`   // how long the VM was paused
 	CostMS   float64  `json:"cost_ms"`   // from the request to the release of what it covers
 	Bytes    uint64   `json:"bytes"`     // state sent
 	DelayMS  float64  `json:"delay_ms"`  // from the divergence to the request

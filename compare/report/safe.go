@@ -7,8 +7,8 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// A tolerance lets the copies keep different values. That is safe only for one that the VM forgets:
-// after a takeover, clients would otherwise hold an identifier that the VM does not know.
+// A tolerance lets the copies keep different values. That is safe only for a value that the VM
+// forgets: after a takeover, clients would otherwise hold an identifier that the VM does not know.
 
 // passingHeader and passingMember match the names of the present time, and of how long a request
 // took.

@@ -231,7 +231,7 @@ func TestCiphertext(t *testing.T) {
 	}
 }
 
-// TestServiceNames: the guest's port has its name, also for a client behind a low port.
+// TestServiceNames: the VM's port has its name, also for a client behind a low port.
 func TestServiceNames(t *testing.T) {
 	for want, key := range map[string]frame.FlowKey{
 		"mqtts (tcp 8883)":      {Kind: frame.KindTCP, GuestPort: 8883, PeerPort: 40000},

@@ -9,6 +9,9 @@ import (
 	"unicode/utf8"
 )
 
+// This file shows the primary's and the secondary's output as lines of text, and marks the words
+// that differ.
+
 // isText reports whether people read the bytes better as text than as numbers. The messages of a
 // database have binary lengths between their values, so what differs decides too.
 func (b *Bytes) isText() bool {

@@ -35,8 +35,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Store keeps the reports of one pair in one directory. One process appends; any may read
-// meanwhile. It is not safe for concurrent use.
+// Store keeps the reports of one VM in one directory. One process appends; any may read meanwhile.
+// It is not safe for concurrent use.
 type Store struct {
 	dir   string
 	lim   Limits
@@ -70,7 +70,7 @@ func (s *Store) open() error {
 	log, err := segments.Open(segmentsIn(s.dir), segments.Options{
 		Head: segmentMagic, FileSize: int64(min(lim.MaxSize/files, largestFile)), Size: int64(lim.MaxSize), Age: lim.MaxAge,
 		Scan: func(f *os.File) (int64, time.Time, error) {
-			var newest []byte // to decode all of them would keep the guest waiting for its driver
+			var newest []byte // to decode all records would keep the VM waiting for its driver
 			size, err := scanSegment(f, func(body []byte) error {
 				newest = append(newest[:0], body...)
 				return nil

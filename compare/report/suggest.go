@@ -32,7 +32,7 @@ type Suggestion struct {
 	// too.
 	With    []Rule `json:"with,omitempty"`
 	Command string `json:"command"`
-	InForce bool   `json:"in_force,omitempty"` // the VM has all of them by now
+	InForce bool   `json:"in_force,omitempty"` // the VM has all of these tolerances by now
 
 	cause  causeKey       // below which people read it
 	places map[string]int // its reports, by request or else by service

@@ -11,7 +11,7 @@ import (
 	"colod/compare"
 )
 
-// Summary says what divergences cost a guest.
+// Summary says what divergences cost a VM.
 type Summary struct {
 	Version int       `json:"version"`
 	Pair    string    `json:"pair,omitempty"`
@@ -23,7 +23,7 @@ type Summary struct {
 	LeftOut     map[string]uint64 `json:"left_out"`
 	Total       Cost              `json:"total"`
 	Causes      []CauseCost       `json:"causes"` // by pauses plus waiting, the dearest first
-	Rules       []RuleDoubt       `json:"rules"`  // tolerances after whose use the guests diverged
+	Rules       []RuleDoubt       `json:"rules"`  // tolerances after whose use the copies diverged
 	Suggestions []Suggestion      `json:"suggestions"`
 	// Verdict says what protection costs in all, and Gaps which hosts' reports are missing. The
 	// reports alone show neither.
@@ -101,8 +101,8 @@ type RuleDoubt struct {
 	Sample   uint64 `json:"sample"`
 }
 
-// RateAfter is how long a guest must have been watched before people read a rate per hour: a burst
-// of a second says nothing about an hour.
+// RateAfter is how long a VM must have been watched before people read a rate per hour: a burst of
+// a second says nothing about an hour.
 const RateAfter = 10 * time.Minute
 
 // Summarize adds up reports, which are in order of time, and keeps one of each cause in each
@@ -299,7 +299,7 @@ func (c *Cost) hasRate() bool {
 	return c.PerHour.Count > 0 && float64(c.Count)/c.PerHour.Count >= RateAfter.Hours()
 }
 
-// where is the guest's service in a word or two.
+// where names the VM's service in a word or two.
 func (f *Flow) where() string {
 	port := f.GuestPort
 	dir := ""

@@ -40,7 +40,7 @@ func TestSummaryNamesOrder(t *testing.T) {
 	}
 }
 
-// TestSummaryCountsWaiting: a cause that holds output is dearer than one that pauses the guest a
+// TestSummaryCountsWaiting: a cause that holds output costs more than a cause that pauses the VM a
 // little longer. Output that waits in three connections at once waits once, and seven seconds are
 // no minute.
 func TestSummaryCountsWaiting(t *testing.T) {
