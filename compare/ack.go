@@ -21,12 +21,12 @@ func (a *ackState) recordAck(ack frame.Num, win uint16, scale uint8, syn bool) {
 }
 
 // computeCommonAck returns the acknowledgement and the unscaled window that are safe to release,
-// because both guests could honour them. These are the lower acknowledgement and the lower right
+// because both copies could honour them. These are the lower acknowledgement and the lower right
 // edge of the window. For the secondary, data in its host's input log counts as acknowledged,
-// because the log repeats it until the guest has it.
+// because the log repeats it until the secondary has it.
 //
 // If the scale is unknown, the smaller unscaled window is used. It counts from the lower
-// acknowledgement, so its edge exceeds neither guest's.
+// acknowledgement, so its edge exceeds neither copy's edge.
 func (t *tcpState) computeCommonAck() (frame.Num, uint16) {
 	if !t.scaleOK {
 		return t.p.ack.Min(t.s.ack), min(t.p.win, t.s.win)
@@ -109,7 +109,7 @@ func (e *Engine) handlePrimaryAck(now int64, fl *flow, f *Frame) {
 		e.stats.Merged++
 		e.freeFrame(f)
 	default:
-		// Both guests have acknowledged this much. A duplicate is released too.
+		// Both copies have acknowledged this much. A duplicate is released too.
 		if p.Ack.Before(ack) {
 			ack, win = p.Ack, min(win, p.Window)
 		}
@@ -155,10 +155,11 @@ func (e *Engine) Logged(now int64, key frame.FlowKey, seq, end frame.Num) {
 		return
 	}
 	if !e.inOrder && t.s.sack.coversRange(t.s.ack, end, end+1) {
-		// The range fills a hole, and its acknowledgement waits for the secondary's own. One that
-		// ended at the SACK block would tell the sender that the VM has dropped the block (RFC 2018
-		// section 8). The log cannot vouch for the block: the guest would refuse its repetition,
-		// whose timestamp is older than that of this range (RFC 7323 section 5).
+		// The range fills a hole, and its acknowledgement waits for the secondary's own. An
+		// acknowledgement that ended at the SACK block would tell the sender that the VM has
+		// dropped the block (RFC 2018 section 8). The log cannot vouch for the block: the secondary
+		// would refuse its repetition, whose timestamp is older than that of this range (RFC 7323
+		// section 5).
 		return
 	}
 	t.log, t.logOK = end, true

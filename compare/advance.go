@@ -6,7 +6,7 @@ import (
 	"colod/internal/frame"
 )
 
-// advanceStream moves the agreed position as far as both guests' bytes match, and releases the data
+// advanceStream moves the agreed position as far as both copies' bytes match, and releases the data
 // before it.
 func (e *Engine) advanceStream(now int64, fl *flow) {
 	t := &fl.t

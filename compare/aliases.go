@@ -11,7 +11,7 @@ type (
 	FlowKey = frame.FlowKey
 	// Num is a TCP sequence number or timestamp, which wraps around.
 	Num = frame.Num
-	// Envelope is a hash of the header fields that must be equal in both guests' frames.
+	// Envelope is a hash of the header fields that must be equal in both copies' frames.
 	Envelope = frame.Envelope
 )
 

@@ -8,8 +8,8 @@ import (
 
 func isTCP(fl *dflow) bool { return fl.key.Kind == frame.KindTCP }
 
-// Ask answers a request for the digest of a range. If the guest has not sent all of the range yet,
-// the answer follows when it has.
+// Ask answers a request for the digest of a range. If the secondary has not sent all of the range
+// yet, the answer follows when it has.
 func (d *Describer) Ask(a Ask) {
 	fl := d.findFlowByID(a.Flow)
 	if fl == nil || !isTCP(fl) || a.Len == 0 || a.Len > maxSegment {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// load is a set of flows whose next frames are made in place, without allocation: a few frames of
-// each guest and flow, edited and sent again and again.
+// load is a set of flows whose next frames are made in place, without allocation: a few frames for
+// each copy and flow, edited and sent again and again.
 type load struct {
 	e      *Engine
 	d      *Describer
@@ -209,9 +209,9 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// BenchmarkNewFlows is the price of a connection that a guest accepts and whose client says nothing
-// more, as in a flood of SYNs, with none there and at the limit of flows and ten times as many of
-// them within one epoch.
+// BenchmarkNewFlows measures the cost of a connection that the VM accepts and whose client sends
+// nothing more, as in a flood of SYNs. It runs with an empty table of flows, at the table's limit,
+// and with ten times as many flows within one epoch.
 func BenchmarkNewFlows(b *testing.B) {
 	for _, c := range []struct {
 		name  string

@@ -123,7 +123,8 @@ func TestPiecesAreBounded(t *testing.T) {
 	w.noLoans()
 }
 
-// TestKeptFramesAreBounded: the secondary's node asks for a checkpoint when it keeps too much.
+// TestKeptFramesAreBounded: the secondary's host asks for a checkpoint when it keeps too many
+// frames.
 func TestKeptFramesAreBounded(t *testing.T) {
 	w := protected(t, Config{MaxFrames: 10, MaxPieces: 1000})
 	for i := range 25 {

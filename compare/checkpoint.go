@@ -217,7 +217,7 @@ func (fl *flow) enterEpoch(epoch uint32) {
 	t.sFIN, t.sFINSeq = t.pFIN, t.pFINSeq
 	t.nRST, t.rstOpen = 0, false
 	t.s, t.ackOwed = t.p, false
-	t.logOK = false // the log counts again from what both guests have now
+	t.logOK = false // the log counts again from what both copies have now
 	if !isHousekeeping(fl.key.Kind) {
 		fl.d.said.reset()
 	}

@@ -177,12 +177,12 @@ func (e *Engine) tryReleaseSYN(now int64, fl *flow) bool {
 	t.syn, t.synOK = nil, true
 	e.unholdFrame(f)
 	e.releaseSYN(now, fl, f, WhyAgreed)
-	e.advanceStream(now, fl) // both guests may have sent data after the SYN
+	e.advanceStream(now, fl) // both copies may have sent data after the SYN
 	return true
 }
 
 // releaseSYN releases f without any payload that it carries. To the client that looks like a
-// refused fast open (RFC 7413 section 4.2), and the guest retransmits the payload as ordinary data.
+// refused fast open (RFC 7413 section 4.2), and the VM retransmits the payload as ordinary data.
 func (e *Engine) releaseSYN(now int64, fl *flow, f *Frame, why Why) {
 	t, p := &fl.t, &f.P
 	e.removeMultipathOffer(f, why)

@@ -7,9 +7,10 @@ import (
 )
 
 // isHousekeeping reports whether frames of kind k are ARP, neighbour discovery or multicast group
-// messages. Guests repeat these on random timers, and one more or less does not matter. So once the
-// secondary has sent such a frame, or it was released, the primary's repetitions are released at
-// once: they carry no new information. The secondary may also send ones that the primary does not.
+// messages. Operating systems repeat these on random timers, and one more or less does not matter.
+// So once the secondary has sent such a frame, or it was released, the primary's repetitions are
+// released at once: they carry no new information. The secondary may also send such frames when the
+// primary does not.
 func isHousekeeping(k frame.Kind) bool {
 	return k == frame.KindARP || k == frame.KindND || k == frame.KindGroup
 }

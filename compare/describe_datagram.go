@@ -23,7 +23,7 @@ func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	desc.Index, desc.Meta, desc.Envelope = index, meta, f.P.ComputeEnvelope(f.Buf, 0)
 	desc.Len, desc.Piece, desc.Digests = uint32(to-from), uint32(to-from), digests
 	if isHousekeeping(fl.key.Kind) {
-		d.freeFrame(f) // the guest repeats it anyway
+		d.freeFrame(f) // the secondary repeats it anyway
 		return
 	}
 	f.link.index = index
@@ -38,9 +38,9 @@ func (d *Describer) describeDatagram(fl *dflow, f *Frame) {
 	}
 }
 
-// translateQuoted rewrites the client's segment that an ICMP error or redirect of the guest quotes.
-// The guest has received that segment in its own space. It is translated into the primary's space
-// or, if back is set, from there.
+// translateQuoted rewrites the client's segment that an ICMP error or redirect of the secondary
+// quotes. The secondary has received that segment in its own space. It is translated into the
+// primary's space or, if back is set, from there.
 func (d *Describer) translateQuoted(f *Frame, back bool) {
 	var q frame.Parsed
 	if !f.P.Quoted(f.Buf, &q) {

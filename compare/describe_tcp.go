@@ -275,7 +275,7 @@ type insertion struct {
 
 // findInsertion trims [s, end) at both ends to bytes that are neither kept nor acknowledged by the
 // client. With Config.Local, the engine may read kept segments, so none is replaced: the range ends
-// at the first one, and the guest's next retransmission brings the rest.
+// at the first one, and the secondary's next retransmission brings the rest.
 func (d *Describer) findInsertion(fl *dflow, s, end frame.Num) insertion {
 	if fl.unaOK && s.Before(fl.una) {
 		s = fl.una
@@ -306,7 +306,7 @@ func (fl *dflow) findKept(seq frame.Num) int {
 	return i
 }
 
-// Input takes the headers of a frame that a client sends to the guest. They must still be in the
+// Input takes the headers of a frame that a client sends to the VM. They must still be in the
 // primary's space, not yet rewritten for the secondary.
 func (d *Describer) Input(_ int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
@@ -321,8 +321,8 @@ func (d *Describer) Input(_ int64, p *frame.Parsed) {
 	}
 	fl.resets.Client(p)
 	if p.Flags&frame.RST != 0 {
-		// A guest that has only sent its SYN accepts a reset by its acknowledgement number (RFC
-		// 9293 section 3.10.7.3).
+		// A copy that has only sent its SYN accepts a reset by its acknowledgement number (RFC 9293
+		// section 3.10.7.3).
 		fl.rst = fl.rst || fl.born && !fl.acked && p.Ack == fl.iss.Add(fl.seqOff+1)
 		return
 	}
@@ -334,7 +334,7 @@ func (d *Describer) Input(_ int64, p *frame.Parsed) {
 	}
 	if fl.born && !fl.mapped && p.Ack == fl.iss+1 {
 		// The client acknowledges the secondary's own number, so the SYN was released without an
-		// announcement. A checkpoint has covered it, and both guests have the same numbers.
+		// announcement. A checkpoint has covered it, and both copies have the same numbers.
 		d.applyAnnouncement(fl, &Announce{Seq: fl.iss, HasTS: fl.hasTS, TSVal: fl.synTS})
 	}
 	d.freeAcknowledged(fl, p.Ack)
@@ -380,8 +380,8 @@ func (fl *dflow) noteTimestamp(ts uint32) {
 	}
 }
 
-// isClosed reports whether the connection was reset, or both ends have closed it and the guest's
-// FIN is acknowledged.
+// isClosed reports whether the connection was reset, or both ends have closed it and the
+// secondary's FIN is acknowledged.
 func (fl *dflow) isClosed() bool {
 	return fl.rst || fl.resets.Taken() || fl.fin && fl.cfin && fl.unaOK && fl.una.AtLeast(fl.finEnd)
 }

@@ -40,7 +40,7 @@ type Describer struct {
 	early map[frame.FlowKey]Announce
 	// faulted records which reasons were reported in this epoch.
 	faulted [reasonEnd]bool
-	// fastClock is set once the guest's timestamps were seen to tick at least every fastTick.
+	// fastClock is set once the secondary's timestamps were seen to tick at least every fastTick.
 	fastClock bool
 	// stats holds the counters. The method Stats fills in the gauges.
 	stats DescStats
@@ -73,37 +73,37 @@ type dflow struct {
 	hi frame.Num
 	// una is the client's highest acknowledgement. Frames that end by it are freed.
 	una frame.Num
-	// nxt is the end of the highest range that the guest has sent, in the secondary's space.
+	// nxt is the end of the highest range that the secondary has sent, in its own space.
 	nxt frame.Num
 
 	// pos is the stream position of hi: its sequence number, extended to 48 bits.
 	pos uint64
-	// route is the route of the guest's newest segment, which tmpl has too.
+	// route is the route of the secondary's newest segment, which tmpl has too.
 	route frame.Envelope
 	// seqOff is added to the secondary's sequence numbers to get the primary's. It is 0 unless
 	// mapped is set.
 	seqOff uint32
 	// tsOff is the same for timestamps.
 	tsOff uint32
-	// iss is the sequence number of the guest's SYN, in the secondary's space.
+	// iss is the sequence number of the secondary's SYN, in its own space.
 	iss frame.Num
-	// ack is the guest's newest acknowledgement.
+	// ack is the secondary's newest acknowledgement.
 	ack frame.Num
-	// ts is the guest's newest timestamp, by its own clock.
+	// ts is the secondary's newest timestamp, by its own clock.
 	ts uint32
-	// ecr is the timestamp that the guest last echoed.
+	// ecr is the timestamp that the secondary last echoed.
 	ecr uint32
 	// tsAt is when the segment with ts arrived.
 	tsAt int64
-	// win is the guest's newest window, unscaled as in the header.
+	// win is the secondary's newest window, unscaled as in the header.
 	win uint16
 	// resets tracks whether the client has reset the connection.
 	resets frame.Resets
 
 	// touched is set if the flow was used since evictFlow last passed it.
 	touched bool
-	// born is set if the guest has sent the SYN in this epoch, so that iss is valid. Only such a
-	// connection needs offsets.
+	// born is set if the secondary has sent the SYN in this epoch, so that iss is valid. Only such
+	// a connection needs offsets.
 	born bool
 	// mapped is set once seqOff and tsOff are known. It implies born.
 	mapped bool
@@ -115,19 +115,19 @@ type dflow struct {
 	unaOK bool
 	// fine is set if the engine has asked for small pieces; see Ask.Fine.
 	fine bool
-	// fin is set if the guest has sent a FIN, so that finEnd is valid.
+	// fin is set if the secondary has sent a FIN, so that finEnd is valid.
 	fin bool
 	// cfin is set if the client has sent a FIN.
 	cfin bool
-	// rst is set if the guest's newest segment is a reset, or the client has refused the guest's
-	// SYN.
+	// rst is set if the secondary's newest segment is a reset, or the client has refused the
+	// secondary's SYN.
 	rst bool
-	// hasTS is set if the guest sends timestamps, so that ts and ecr are valid.
+	// hasTS is set if the secondary sends timestamps, so that ts and ecr are valid.
 	hasTS bool
-	// hasAck is set if the guest's SYN was a SYN+ACK, so that synAck is valid.
+	// hasAck is set if the secondary's SYN was a SYN+ACK, so that synAck is valid.
 	hasAck bool
-	// acked is set if the guest has sent an acknowledgement in this epoch, so that ack and win are
-	// valid.
+	// acked is set if the secondary has sent an acknowledgement in this epoch, so that ack and win
+	// are valid.
 	acked bool
 	// multipath is set if the connection uses Multipath TCP; see multipath.go.
 	multipath bool
@@ -141,20 +141,20 @@ type dflow struct {
 	// tmpl holds the headers for the acknowledgement that Promote makes.
 	tmpl frame.Template
 
-	// synAck is the acknowledgement in the guest's SYN+ACK, which identifies the connection.
+	// synAck is the acknowledgement in the secondary's SYN+ACK, which identifies the connection.
 	synAck frame.Num
-	// synTS is the timestamp of the guest's SYN, by its own clock.
+	// synTS is the timestamp of the secondary's SYN, by its own clock.
 	synTS uint32
 	// lastTS is the highest timestamp that the client has echoed or the primary host has released.
 	lastTS frame.Num
 	// rel is the highest watermark: all bytes before it are known to be released, except for holes.
 	rel frame.Num
-	// finEnd is the sequence number after the guest's FIN.
+	// finEnd is the sequence number after the secondary's FIN.
 	finEnd frame.Num
 	// waiting holds the segments that wait for the announcement, at most maxUnmapped.
 	waiting queue[*Frame]
-	// asks holds the requests that wait for the guest's output, the oldest first. There are at most
-	// Config.MaxFlowFrames, as many as the engine holds retransmissions.
+	// asks holds the requests that wait for the secondary's output, the oldest first. There are at
+	// most Config.MaxFlowFrames, as many as the engine holds retransmissions.
 	asks []Ask
 
 	// count is the number of datagrams described, and so the index of the next one.
@@ -163,7 +163,7 @@ type dflow struct {
 	dkept queue[*Frame]
 }
 
-// NewDescriber returns a describer for a guest that is, at this moment, a copy of the primary.
+// NewDescriber returns a describer for a secondary that is, at this moment, a copy of the primary.
 func NewDescriber(cfg Config) *Describer {
 	cfg = cfg.withDefaults()
 	return &Describer{cfg: cfg, dig: newDigester(cfg.Key), flows: make(map[frame.FlowKey]*dflow), recent: newRecent[dflow](), idOff: 1, nextID: 1,
@@ -358,7 +358,7 @@ func (d *Describer) appendDigest(start int, flow uint32, pos uint64, data []byte
 	return d.out.digests[start:len(d.out.digests):len(d.out.digests)]
 }
 
-// Translate returns a flow's offsets between the two guests' spaces. Subtract them from the
+// Translate returns a flow's offsets between the two copies' spaces. Subtract them from the
 // client's acknowledgements and echoed timestamps to get the secondary's numbers. known is false,
 // and both offsets are 0, if the connection is older than the last checkpoint or is not announced
 // yet.
@@ -374,7 +374,7 @@ func (d *Describer) Translate(key frame.FlowKey) (seqOff, tsOff uint32, known bo
 // its flow numbers. Call it right before Reset.
 func (d *Describer) Untold() { d.nextID = d.idOff }
 
-// Reset begins a new epoch: the guest has loaded a checkpoint and is a copy of the primary. All
+// Reset begins a new epoch: the secondary has loaded a checkpoint and is a copy of the primary. All
 // kept frames are freed.
 func (d *Describer) Reset(int64) {
 	for f := d.kept.pop(); f != nil; f = d.kept.pop() {

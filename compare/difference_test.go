@@ -109,8 +109,8 @@ func TestAnyChangedByteDiverges(t *testing.T) {
 }
 
 // TestDatagrams: equal datagrams in any order within a flow never diverge, each is released once
-// and in the primary's order, and after the loss of the primary the secondary's node has exactly
-// those that were not released.
+// and in the primary's order, and after the loss of the primary the secondary's host has exactly
+// the datagrams that were not released.
 func TestDatagrams(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})

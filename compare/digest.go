@@ -42,10 +42,10 @@ func (d *digester) sum(flow uint32, pos uint64, data []byte) *[DigestLen]byte {
 	return &d.tag
 }
 
-// selectCompared returns the range of a datagram's frame that must be equal in both guests. meta
+// selectCompared returns the range of a datagram's frame that must be equal in both copies. meta
 // packs the header fields that must be equal too: TTL, TOS, fragment word, ICMP type and code, and
 // segment size. Checksums are left out, and so are the IP identification and the flow label, which
-// a guest chooses at random.
+// each copy chooses at random.
 func selectCompared(buf []byte, p *frame.Parsed) (from, to int, meta uint64) {
 	to = p.End
 	switch p.Kind {

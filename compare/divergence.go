@@ -133,7 +133,7 @@ func (e *Engine) reportMismatch(now int64, fl *flow, s span, w *window) uint32 {
 	return r.d.ID
 }
 
-// addFlowDetails fills in when each guest sent its output.
+// addFlowDetails fills in when each copy sent its output.
 func (e *Engine) addFlowDetails(now int64, fl *flow, d *Divergence) {
 	d.PrimaryTime, d.SecondaryTime = fl.pTime, fl.sTime
 	var oldest *Frame

@@ -1,4 +1,4 @@
-// Package compare decides which frames of the primary's guest may go to the network.
+// Package compare decides which frames of a VM's primary may go to the network.
 //
 // An Engine runs on the primary host. It takes the primary's frames and the descriptors of the
 // secondary's frames. It returns releases, messages for the describer, and divergences. A Describer
@@ -7,24 +7,26 @@
 // have received.
 //
 // The main invariant is output commit. An Engine releases a frame only if the secondary's output
-// agrees with it, a completed checkpoint covers it, or the engine is solo. It never guesses: output
-// that it cannot match becomes a Divergence with a typed reason, and a checkpoint resolves it. The
-// only exceptions are uncompared datagrams: those of NTP, and those that a Tolerance names.
+// agrees with it, a completed checkpoint covers it, or the VM is unprotected. It never guesses:
+// output that it cannot match becomes a Divergence with a typed reason, and a checkpoint resolves
+// it. The only exceptions are uncompared datagrams: those of NTP, and those that a Tolerance names.
 //
 // The package is pure: it has no I/O, clock, goroutine or randomness. Time is a parameter, in
 // nanoseconds of any monotonic clock, and equal inputs give equal outputs. Neither type is safe for
 // concurrent use. Nothing is allocated per frame.
 //
-// TCP is compared as a stream of bytes, at the sequence numbers of the primary's guest ("the
-// primary's space"). A connection that was opened after the last checkpoint has a different initial
-// sequence number and timestamp clock in each guest. The Describer translates between them.
+// TCP is compared as a stream of bytes, at the sequence numbers of the primary ("the primary's
+// space"). A connection that was opened after the last checkpoint has a different initial sequence
+// number and timestamp clock in each copy. The Describer translates between them.
+//
+// Exported names keep older words: `Guest` is the VM, and `Solo` means unprotected.
 //
 // The comments use these terms:
 //
 //   - An epoch is the time between two checkpoints.
 //   - The twin of a frame of the primary is the same output from the secondary.
 //   - A piece is a range of a stream that the secondary has described with one digest.
-//   - The agreed position of a stream is the sequence number up to which both guests' bytes match.
+//   - The agreed position of a stream is the sequence number up to which both copies' bytes match.
 //     It passes a hole, whose bytes are compared when the primary sends them.
 //   - A watermark reports to the describer how far a flow's output was released.
 //   - A round is a period in which each flow reports at most one divergence.
@@ -35,7 +37,7 @@
 //
 // Two outputs agree only if the network and the client would act alike on both. So each field is
 // compared, rewritten, removed, or harmless. What this table does not name is compared, and so is
-// the whole of a frame that cannot be parsed. TestFields changes each field in one guest's output.
+// the whole of a frame that cannot be parsed. TestFields changes each field in one copy's output.
 //
 //	virtio-net
 //	  checksum fields, header length   harmless: they only ask the host to finish the frame
@@ -43,7 +45,7 @@
 //	Ethernet
 //	  destination                      compared; harmless in ARP, neighbour discovery and group
 //	                                   messages, which name their target themselves, and which
-//	                                   guests send to one neighbour or to all by their own timers
+//	                                   copies send to one neighbour or to all by their own timers
 //	  source, type, VLAN tags          compared, with a tag's priority
 //	  padding                          harmless: it lies behind the packet
 //	IPv4 and IPv6
@@ -53,9 +55,9 @@
 //	                                   retransmissions, and changes only the rate
 //	  lengths                          compared; in TCP rewritten when a frame is cut
 //	  flags, fragment offset           compared
-//	  identification                   harmless: guests draw it at random, and a takeover between
+//	  identification                   harmless: copies draw it at random, and a takeover between
 //	                                   two fragments only loses that datagram
-//	  flow label                       harmless: guests draw it at random, and change it at will
+//	  flow label                       harmless: copies draw it at random, and change it at will
 //	  header checksum                  harmless: it follows from the other fields
 //	  options, extension headers       compared
 //	ARP, UDP, ICMP, IGMP
@@ -65,7 +67,7 @@
 //	TCP
 //	  ports                            compared
 //	  sequence number                  rewritten into the primary's space, and compared
-//	  acknowledgement, window          rewritten to what both guests could honour. A SYN's window
+//	  acknowledgement, window          rewritten to what both copies could honour. A SYN's window
 //	                                   is harmless: the input log keeps what the client sends
 //	  data offset, padding of options  harmless: they only arrange the options
 //	  reserved bits                    compared

@@ -4,14 +4,15 @@ import "colod/internal/frame"
 
 // Engine compares the output of the primary with that of the secondary, and releases it.
 //
-//	          EndCheckpoint
-//	solo ------------------> comparing      In both states, every frame is queued from
+//	           EndCheckpoint
+//	unprotected -----------> comparing      In both states, every frame is queued from
 //	  ^                          |          BeginCheckpoint to EndCheckpoint or AbortCheckpoint.
 //	  +--------- Solo -----------+
 //
-// A new Engine is solo until the first checkpoint ends: it releases every frame at once, and only
-// learns the flows. The caller must have the authority for that. All times are nanoseconds of one
-// monotonic clock, and frames also carry the kernel's timestamp. Results are collected in Out.
+// A new Engine treats the VM as unprotected until the first checkpoint ends: it releases every
+// frame at once, and only learns the flows. The caller must have the authority for that. All times
+// are nanoseconds of one monotonic clock, and frames also carry the kernel's timestamp. Results are
+// collected in Out.
 //
 // The order and the kinds of the fields, and of all that they refer to, are the format of
 // snapshots. See layout.go before you change a field. Snapshots omit the fields that NewEngine
@@ -169,7 +170,7 @@ type Stats struct {
 	EarlyDropped uint64 // descriptors of the next epoch that were dropped for lack of room
 }
 
-// NewEngine returns an engine that is solo.
+// NewEngine returns an engine that treats the VM as unprotected.
 func NewEngine(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{cfg: cfg, dig: newDigester(cfg.Key), hold: int64(cfg.Hold), solo: true, round: 1, sidOff: 1,
@@ -233,7 +234,7 @@ func (e *Engine) Primary(now int64, f *Frame) {
 	e.handlePrimaryDatagram(now, fl, f)
 }
 
-// Input takes the headers of a frame that a client sends to the guest.
+// Input takes the headers of a frame that a client sends to the VM.
 func (e *Engine) Input(now int64, p *frame.Parsed) {
 	if p.Kind != frame.KindTCP {
 		return
@@ -261,7 +262,7 @@ func (e *Engine) holdFrame(now int64, fl *flow, f *Frame, w wait) bool {
 
 // refuseIfFull reports a divergence if f exceeds the bound on held frames. Frames are still
 // accepted up to twice the bound, because the checkpoint takes time. Beyond that it frees f and
-// returns true. To the guest, that is a lost frame.
+// returns true. To the VM, that is a lost frame.
 func (e *Engine) refuseIfFull(now int64, f *Frame) bool {
 	n, b := e.held.n+e.queued.n+1, e.held.bytes+e.queued.bytes+int64(len(f.Buf))
 	if n <= e.cfg.MaxFrames && b <= e.cfg.MaxBytes {
@@ -361,7 +362,7 @@ func (e *Engine) evictFlow() (int, bool) {
 }
 
 // abandonFlow forgets a flow that is not idle, because the table has reached twice its bound. To
-// the guest, the flow's held frames are lost.
+// the VM, the flow's held frames are lost.
 func (e *Engine) abandonFlow(fl *flow) {
 	e.stats.Refused += uint64(fl.held)
 	e.stats.Evicted++

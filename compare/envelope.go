@@ -4,14 +4,14 @@ import "colod/internal/frame"
 
 // A frame is released by agreement only if the secondary has used the same envelope for it:
 //
-//   - Data, a SYN, a reset and a datagram need the envelope of their twin. So both guests may
+//   - Data, a SYN, a reset and a datagram need the envelope of their twin. So both copies may
 //     change the envelope, for example after ARP has told them a new next hop.
-//   - An acknowledgement has no twin, because guests merge them differently. It needs the route of
-//     the secondary's newest segment, and is deferred until then.
+//   - An acknowledgement has no twin, because the copies merge acknowledgements differently. It
+//     needs the route of the secondary's newest segment, and is deferred until then.
 //   - A retransmission, a probe and an unusual segment without data are parked until their envelope
-//     is among the secondary's recent ones. See reroute.go for an exception.
+//     is among the secondary's recent envelopes. See reroute.go for an exception.
 
-// recentEnvelopes holds the envelopes that one guest has last used in a connection, resets aside.
+// recentEnvelopes holds the envelopes that one copy has last used in a connection, resets aside.
 type recentEnvelopes struct {
 	route   frame.Envelope // the route of its newest segment
 	data    frame.Envelope // of its newest segment with payload, SYN or FIN
@@ -70,7 +70,7 @@ func (e *Engine) checkHeldEnvelopes(now int64, fl *flow, pc *piece, end frame.Nu
 	return true
 }
 
-// reportEnvelope reports that the guests have sent the output at seq with different envelopes.
+// reportEnvelope reports that the copies have sent the output at seq with different envelopes.
 func (e *Engine) reportEnvelope(now int64, fl *flow, seq frame.Num, primary, secondary frame.Envelope) {
 	fields := "next hop, source MAC address, VLAN tag, or a field or option of IP"
 	if primary.Route() == secondary.Route() {

@@ -276,7 +276,7 @@ func (e *Engine) weighEvidence(now int64, f *Frame, timedOut bool) (over bool, b
 	return timedOut, noEvidence
 }
 
-// isOvertaken reports whether the two guests have responded to different clients: the primary to
+// isOvertaken reports whether the two copies have responded to different clients: the primary to
 // the client of the held frame f, and the secondary to another.
 func (e *Engine) isOvertaken(f *Frame) bool {
 	other := e.swait.head

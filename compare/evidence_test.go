@@ -12,7 +12,7 @@ import (
 
 const checkpointTime = 10 * time.Millisecond
 
-// server is a pair whose guest answers several clients, one byte at a time.
+// server is a world whose VM answers several clients, one byte at a time.
 type server struct {
 	*world
 	p, s []conn

@@ -155,8 +155,8 @@ func listFields() []field {
 	}
 }
 
-// run brings a connection to the frame of c, and lets both guests send that frame. change edits one
-// guest's. It reports whether the primary's frame was released before any checkpoint.
+// run brings a connection to the frame of c, and lets both copies send that frame. change edits one
+// copy's frame. run reports whether the primary's frame was released before any checkpoint.
 func (c *fieldCase) run(t tb, option []byte, change func(buf []byte)) (w *world, isReleased bool) {
 	w = protected(t, Config{Local: c.local})
 	w.oracle.off = true
@@ -261,7 +261,7 @@ func (c *fieldCase) run(t tb, option []byte, change func(buf []byte)) (w *world,
 	return w, isReleased
 }
 
-// repeatsAgreedOutput reports whether the primary's frame equals one that both guests have sent, or
+// repeatsAgreedOutput reports whether the primary's frame equals one that both copies have sent, or
 // adds nothing to it. The secondary's other frame then need not delay it.
 func (c *fieldCase) repeatsAgreedOutput() bool {
 	isRepetition := c.out == outRepeatedSYN || c.out == outRetransmission || c.out == outCoveredRetransmission
@@ -337,7 +337,7 @@ func TestOtherNextHop(t *testing.T) {
 	}
 }
 
-// TestNextHopChanges lets ARP change the next hop of many connections, between the two guests'
+// TestNextHopChanges lets ARP change the next hop of many connections, between the two copies'
 // responses to one request. Only that response may cost a checkpoint.
 func TestNextHopChanges(t *testing.T) {
 	w := protected(t, Config{})

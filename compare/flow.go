@@ -112,10 +112,10 @@ type tcpState struct {
 	ackOwed bool `since:"envelopes"`
 	// multipath is set if the connection uses Multipath TCP; see multipath.go.
 	multipath bool `since:"envelopes"`
-	// resets tracks whether the client has reset the connection. If so, the guests' further output
+	// resets tracks whether the client has reset the connection. If so, the copies' further output
 	// in it is of no use.
 	resets frame.Resets
-	// scale is the shift of the guests' receive window.
+	// scale is the shift of the copies' receive window.
 	scale uint8
 	// scaleOK is set if scale is known from the primary's SYN.
 	scaleOK bool
@@ -164,9 +164,9 @@ type tcpState struct {
 	covered frame.Num
 	// iss is the primary's initial sequence number.
 	iss frame.Num
-	// synHasAck is set if the guest has accepted the connection with a SYN+ACK.
+	// synHasAck is set if the VM has accepted the connection with a SYN+ACK.
 	synHasAck bool
-	// synAck is the acknowledgement in that SYN+ACK. It is the same for both guests, so it
+	// synAck is the acknowledgement in that SYN+ACK. It is the same for both copies, so it
 	// identifies the connection.
 	synAck frame.Num
 	// announced is the message number of the connection's Announce in this epoch, or 0. The SYN is
@@ -191,9 +191,9 @@ type tcpState struct {
 	length uint64 `since:"envelopes"`
 }
 
-// ackState is what one guest has acknowledged of the client's data.
+// ackState is what one copy has acknowledged of the client's data.
 type ackState struct {
-	ok   bool      // the guest has sent an acknowledgement, so the fields are valid
+	ok   bool      // this copy has sent an acknowledgement, so the fields are valid
 	ack  frame.Num // its highest acknowledgement
 	win  uint16    // its newest window, unscaled as in the header
 	edge frame.Num // the right edge of that window: ack plus the scaled win
@@ -222,7 +222,7 @@ type piece struct {
 
 func (p *piece) end() frame.Num { return p.seq.Add(p.n) }
 
-// synOptions holds the options that must be equal in both guests' SYNs.
+// synOptions holds the options that must be equal in both copies' SYNs.
 type synOptions struct {
 	mss      uint16 // maximum segment size; 0 if absent
 	wscale   int8   // window scale; -1 if absent

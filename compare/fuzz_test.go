@@ -72,9 +72,9 @@ func (s *source) descriptor() Descriptor {
 	return d
 }
 
-// FuzzEngine: whatever the peer and the guest say, in whatever order, the engine does not panic,
-// gives every frame back exactly once, releases nothing whose checksum is wrong, and stays within
-// its bounds.
+// FuzzEngine: whatever the peer and the VM send, in whatever order, the engine does not panic,
+// returns every frame exactly once, releases no frame whose checksum is wrong, and stays within its
+// bounds.
 func FuzzEngine(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte("\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09 some bytes to start from, some bytes to start from"))

@@ -45,7 +45,7 @@ type upward struct {
 	logged  *loggedRange
 }
 
-// loggedRange are client bytes that the log of the secondary's node has.
+// loggedRange is a range of a client's bytes that is in the input log of the secondary's host.
 type loggedRange struct {
 	key      frame.FlowKey
 	from, to frame.Num
@@ -110,7 +110,7 @@ func words(p *frame.Parsed) string {
 	return fmt.Sprintf("%v flags %#x seq %d len %d ack %d win %d sack %d ts %d", p.Kind, p.Flags, p.Seq, p.Len(), p.Ack, p.Window, p.SACKLen/8, p.TSVal)
 }
 
-// primary lets the primary's guest send buf.
+// primary lets the primary send buf.
 func (w *world) primary(buf []byte) {
 	w.now++
 	f := w.lend(buf, "primary")
@@ -120,7 +120,7 @@ func (w *world) primary(buf []byte) {
 	w.collect()
 }
 
-// secondary lets the secondary's guest send buf.
+// secondary lets the secondary send buf.
 func (w *world) secondary(buf []byte) {
 	w.now++
 	f := w.lend(buf, "secondary")
@@ -130,7 +130,7 @@ func (w *world) secondary(buf []byte) {
 	w.collect()
 }
 
-// input is a client's frame: at both nodes, as the kernel and the mirror bring it.
+// input passes a client's frame to both hosts, as the kernel and the mirror do.
 func (w *world) input(buf []byte) {
 	w.now++
 	var p frame.Parsed
@@ -240,7 +240,8 @@ func (w *world) pumpA(n int) bool {
 	return moved
 }
 
-// logged puts client's bytes into the log of the secondary's node, and the news of it on the link.
+// logged puts a client's bytes into the input log of the secondary's host, and the message that
+// reports them on the link.
 func (w *world) logged(key frame.FlowKey, from, to frame.Num) {
 	w.oracle.flow(key).logged.put(from, make([]byte, to-from))
 	w.toA = append(w.toA, upward{logged: &loggedRange{key, from, to}})
@@ -255,7 +256,7 @@ func (w *world) settle() {
 	}
 }
 
-// checkpoint runs a whole checkpoint with both guests silent in it.
+// checkpoint runs a whole checkpoint, during which neither copy sends anything.
 func (w *world) checkpoint() {
 	w.tell("checkpoint")
 	w.e.BeginCheckpoint(w.now)
@@ -290,8 +291,8 @@ func showDivergence(d *Divergence) string {
 		d.FrameOffset, d.Detail)
 }
 
-// oracle is the slow and obvious check beside the engine: it keeps every byte that each guest ever
-// said and looks at every release.
+// oracle is the slow and obvious check of the engine: it keeps every byte that each copy has ever
+// sent, and checks every release.
 type oracle struct {
 	t     tb
 	flows map[frame.FlowKey]*oracleFlow
@@ -342,7 +343,7 @@ func (s stream) clone() stream {
 type oracleFlow struct {
 	off     uint32 // primary's space minus secondary's
 	said    stream // by the secondary, in its own space
-	logged  stream // client's bytes in the log of the secondary's node
+	logged  stream // the client's bytes in the input log of the secondary's host
 	fins    map[uint32]bool
 	pFINs   map[uint32]bool
 	pBlocks [][2]frame.Num
@@ -542,10 +543,10 @@ func (fl *oracleFlow) hasReported(n frame.Num) bool {
 	return n.Before(fl.pAck) || slices.ContainsFunc(fl.pBlocks, func(b [2]frame.Num) bool { return n.In(b[0], b[1]) })
 }
 
-// conn builds the frames of one connection as one guest sends them.
+// conn builds the frames of one connection as one copy sends them.
 type conn struct {
 	guest, client frametest.Addr
-	iss           uint32 // of this guest
+	iss           uint32 // initial sequence number of this copy
 	ciss          uint32 // of the client
 	ts            uint32 // 0: no timestamps
 	partial       bool
@@ -573,8 +574,8 @@ func (c *conn) synAck() []byte {
 		Partial: c.partial}.Bytes()
 }
 
-// fromClient is a client's segment; off is how many of the guest's bytes it acknowledges, piss the
-// initial number that clients see.
+// fromClient returns a client's segment. off is how many of the VM's bytes it acknowledges, and
+// piss is the initial sequence number that clients see.
 func (c *conn) fromClient(piss uint32, seq int, payload []byte, flags uint8, off int) []byte {
 	return frametest.TCP{Src: c.client, Dst: c.guest, Seq: c.ciss + 1 + uint32(seq), Ack: piss + 1 + uint32(off), Flags: flags | frame.ACK,
 		Window: 65000, Payload: payload}.Bytes()
@@ -585,7 +586,7 @@ func (c *conn) clientSYN() []byte {
 		Options: frametest.SYNOptions(1460, 7, 99, 0)}.Bytes()
 }
 
-// twins are the same connection at both guests.
+// twins returns the same connection as each of the two copies has it.
 func twins(v6 bool, piss, siss, ciss uint32, ts bool) (p, s conn) {
 	p = conn{guest: frametest.A("192.0.2.10:80"), client: frametest.A("198.51.100.7:40000"), iss: piss, ciss: ciss}
 	if v6 {

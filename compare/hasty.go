@@ -1,5 +1,7 @@
 package compare
 
+// This file keeps an older rule of patience (see evidence.go), for the replay of recordings.
+//
 // In a recording with layoutEvidence, the patience counts from the start of the evidence, even
 // while the VM serves other clients. An engine that is restored from such a recording is hasty, and
 // decides in the same way.

@@ -2,6 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
+// This file keeps an older rule for streams with holes, for the replay of recordings.
+//
 // In a recording before layoutHoles, a stream is agreed only in order, and only those SACK blocks
 // are released that the secondary has reported too. An engine that is restored from such a
 // recording is inOrder, and decides in the same way.

@@ -43,17 +43,16 @@ func drawSegment(rt *rapid.T, c *conn, data []byte, changed int) []byte {
 	return t.Bytes()
 }
 
-// TestInvariant1OutputCommit: whatever the guests say, equal or not, in any order, with
-// checkpoints, failed ones and clients in between: every released byte, FIN, SYN, reset and
-// datagram was said by the secondary in this epoch, or is covered by a checkpoint. The oracle looks
-// at each release.
+// TestInvariant1OutputCommit: whatever the copies send, equal or not, in any order, with
+// checkpoints, failed checkpoints and clients in between: every released byte, FIN, SYN, reset and
+// datagram was sent by the secondary in this epoch, or is covered by a checkpoint. The oracle
+// checks each release.
 func TestInvariant1OutputCommit(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) { chaos(rt, rapid.Bool().Draw(rt, "different")) })
 }
 
-// TestInvariant3InputCommit: whatever the guests acknowledge, no acknowledgement, right window edge
-// or SACK block is released that the secondary does not stand for. The oracle looks at each
-// release.
+// TestInvariant3InputCommit: whatever the copies acknowledge, no acknowledgement, right window edge
+// or SACK block is released that the secondary does not vouch for. The oracle checks each release.
 func TestInvariant3InputCommit(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) { chaos(rt, false) })
 }

@@ -90,7 +90,7 @@ func TestLateSecondaryFillsManyHoles(t *testing.T) {
 	}
 }
 
-// newWorldWithHoles returns a world in which both guests have sent [0, 4), [8, 12) and [16, 20) of
+// newWorldWithHoles returns a world in which both copies have sent [0, 4), [8, 12) and [16, 20) of
 // text.
 func newWorldWithHoles(t *testing.T, text []byte) (*world, conn) {
 	w := protected(t, Config{})

@@ -6,6 +6,8 @@ import (
 	"colod/internal/frame"
 )
 
+// This file compares the secondary's bytes directly, without digests, if Config.Local is set.
+
 // lendFrame puts f itself into desc instead of digests of [lo, hi), and reports whether it did. It
 // does so only if f will be kept for all of that range, so that the bytes stay valid until the
 // client has acknowledged them. whole is the range that f occupies.
@@ -21,7 +23,7 @@ func (d *Describer) lendFrame(fl *dflow, f *Frame, desc *Descriptor, whole span,
 }
 
 // agreeLocalPiece is agreeNextPiece for a piece with the secondary's bytes. It compares all of the
-// piece that is held, up to h, wherever the guests have cut their segments.
+// piece that is held, up to h, wherever the copies have cut their segments.
 func (e *Engine) agreeLocalPiece(now int64, fl *flow, pc *piece, h frame.Num) bool {
 	t := &fl.t
 	n := uint32(pc.end().Min(h) - t.v)

@@ -3,7 +3,7 @@ package compare
 import "colod/internal/frame"
 
 // Multipath TCP (RFC 8684) has a second sequence space in its options, with keys, mappings and
-// acknowledgements that each guest chooses by itself. The engine cannot follow that state. So it
+// acknowledgements that each copy chooses by itself. The engine cannot follow that state. So it
 // removes the option from every SYN, and both ends then use plain TCP (RFC 8684 section 3.7).
 //
 // A connection that was opened while no engine saw the VM's output may have the option anyway. All

@@ -7,8 +7,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestTimeServers: what a guest and a time server say to each other is not compared, whichever
-// copies say it.
+// TestTimeServers: the messages between the VM and a time server are not compared, whichever copies
+// send them.
 func TestTimeServers(t *testing.T) {
 	guest, server := frametest.A("192.0.2.10:40000"), frametest.A("198.51.100.1:123")
 	question := func(random byte) []byte {

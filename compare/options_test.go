@@ -9,8 +9,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestSignedSegments: a segment with a signature leaves as the guest has signed it, when both have
-// said it word for word or a checkpoint covers it.
+// TestSignedSegments: a segment with a signature leaves as the VM has signed it, when both copies
+// have sent the same bytes or a checkpoint covers it.
 func TestSignedSegments(t *testing.T) {
 	for name, option := range map[string][]byte{"MD5": append([]byte{1, 1, 19, 18}, make([]byte, 16)...), "AO": append([]byte{29, 16, 1, 1}, make([]byte, 12)...)} {
 		w := protected(t, Config{Hold: 20 * time.Millisecond})

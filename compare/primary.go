@@ -122,7 +122,7 @@ func (e *Engine) handlePrimaryData(now int64, fl *flow, f *Frame) {
 		return
 	}
 	// Only bytes that are neither agreed nor held are new. If they form several ranges, the first
-	// is held, and the guest will retransmit the rest.
+	// is held, and the primary will retransmit the rest.
 	i := t.held.len()
 	if i == 0 && s == t.v && e.tryReleaseAtOnce(now, fl, f, end) {
 		return

@@ -4,19 +4,20 @@ import "colod/internal/frame"
 
 // Promote ends the describer's work, because the secondary takes over.
 //
-// unreleased are the frames to send now, in the guest's own space. First come the segments and
+// unreleased are the frames to send now, in the secondary's own space. First come the segments and
 // datagrams that no watermark covers, in order of arrival. Then comes a new acknowledgement (with
-// Index -1, from no pool) for each open connection in which the guest has sent one, so that an
-// upload continues at once. The caller owns these frames again. The released ones are in Out.Free.
+// Index -1, from no pool) for each open connection in which the secondary has sent one, so that an
+// upload continues at once. The caller owns these frames again. The released frames are in
+// Out.Free.
 //
 // The failed host may have lost the last frames that it released. So if a stream ends with released
 // bytes that the client has not acknowledged, unreleased also has their last segment, as a tail
-// loss probe (RFC 8985 section 7). The client's response shows the guest what is missing, long
-// before a timer would.
+// loss probe (RFC 8985 section 7). The client's response shows the VM what is missing, long before
+// a timer would.
 //
-// adjusted are the connections whose space differs from the primary's, and the busy ones whose
-// client may have seen newer timestamps than this guest's. They are in the order of their first
-// frames, unless flows were evicted.
+// adjusted are the connections whose space differs from the primary's, and the busy connections
+// whose client may have seen newer timestamps than this copy's. They are in the order of their
+// first frames, unless flows were evicted.
 func (d *Describer) Promote(now int64) (unreleased []*Frame, adjusted []Adjusted) {
 	for _, fl := range d.flows {
 		if !isTCP(fl) || !fl.relOK {
@@ -55,29 +56,30 @@ func (d *Describer) Promote(now int64) (unreleased []*Frame, adjusted []Adjusted
 	return unreleased, adjusted
 }
 
-// The former primary's last timestamp may be beyond the newest one that is known here. Its clock is
-// ahead by as long as the secondary has needed to load the checkpoint. Its last watermark is up to
-// 64 ticks old, or is lost with its host. The slack covers that, in ticks of the guest's TCP clock.
-// RFC 7323 allows ticks of 1 ms, as in Linux, up to 1 s, so only a fast clock gets a large slack.
+// The former primary's last timestamp may be beyond the newest timestamp that is known here. Its
+// clock is ahead by as long as the secondary has needed to load the checkpoint. Its last watermark
+// is up to 64 ticks old, or is lost with its host. The slack covers that, in ticks of the VM's TCP
+// clock. RFC 7323 allows ticks of 1 ms, as in Linux, up to 1 s, so only a fast clock gets a large
+// slack.
 const (
 	slowSlack = 2
 	fastSlack = 100
 	fastTick  = int64(15e6) // in ns
 )
 
-// showsFastClock reports whether the guest's clock has ticked at least every fastTick between the
-// flow's previous segment and f. A tick or two can fall between any two segments.
+// showsFastClock reports whether the secondary's clock has ticked at least every fastTick between
+// the flow's previous segment and f. A tick or two can fall between any two segments.
 func (fl *dflow) showsFastClock(f *Frame) bool {
 	ticks := int64(frame.Num(f.P.TSVal).Diff(frame.Num(fl.ts)))
 	return fl.hasTS && f.P.HasTS && ticks > 2 && f.link.arrived-fl.tsAt <= ticks*fastTick
 }
 
-// busyTime is how long (ns) after the guest's last segment a connection counts as busy at a
+// busyTime is how long (ns) after the secondary's last segment a connection counts as busy at a
 // takeover. It covers the detection of a host's loss.
 const busyTime = int64(5e9)
 
-// mayLagPrimary reports whether the client may wait for a segment of this guest that has an older
-// timestamp than the primary's last one.
+// mayLagPrimary reports whether the client may wait for a segment of this copy that has an older
+// timestamp than the primary's last timestamp.
 func (fl *dflow) mayLagPrimary(now int64) bool {
 	isOpen := (!fl.born || fl.mapped) && !fl.isClosed()
 	return isOpen && fl.hasTS && (fl.kept.len() > 0 || now-fl.tsAt < busyTime)
@@ -87,7 +89,7 @@ func (fl *dflow) mayLagPrimary(now int64) bool {
 // send an echo, so fl.lastTS counts only if the primary's clock can have reached it. That clock
 // ticks at most once per millisecond (RFC 7323 section 5.4).
 func (d *Describer) boundTimestamp(now int64, fl *dflow) uint32 {
-	const maxLead = int64(1e9) // of the primary's clock over this guest's
+	const maxLead = int64(1e9) // the most (ns) that the primary's clock leads the secondary's
 	if !fl.hasTS {
 		return 0
 	}
@@ -101,8 +103,7 @@ func (d *Describer) boundTimestamp(now int64, fl *dflow) uint32 {
 	return uint32(newest) + slowSlack
 }
 
-// synthesizeAck returns a new frame with the guest's newest acknowledgement, in the guest's own
-// space.
+// synthesizeAck returns a new frame with the secondary's newest acknowledgement, in its own space.
 func (fl *dflow) synthesizeAck() *Frame {
 	f := &Frame{Buf: make([]byte, frame.MaxHead), Index: -1}
 	n := fl.tmpl.Make(f.Buf, &frame.Pure{Seq: fl.nxt, Ack: fl.ack, Window: fl.win, HasTS: fl.hasTS, TSVal: fl.ts, TSEcr: fl.ecr})

@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// sender is one guest's side of a stream in a property test: it sends the bytes in any cuts,
-// repeats any range that it has sent, and acknowledges at points of its own.
+// sender is one copy's side of a stream in a property test: it sends the bytes in segments of any
+// size, repeats any range that it has sent, and acknowledges at points of its own.
 type sender struct {
 	c     *conn
 	say   func([]byte)

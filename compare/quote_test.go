@@ -8,8 +8,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestErrorsAboutConnections: guests that refuse a client's segment by ICMP, as a firewall in them
-// does, say the same although each quotes the acknowledgement in its own space.
+// TestErrorsAboutConnections: copies that refuse a client's segment by ICMP, as a firewall in the
+// VM does, agree although each quotes the acknowledgement in its own space.
 func TestErrorsAboutConnections(t *testing.T) {
 	w := protected(t, Config{Hold: 20 * time.Millisecond})
 	p, s := twins(false, 1000000, 5000000, 70000, true)

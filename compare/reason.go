@@ -1,6 +1,6 @@
 package compare
 
-// Reason is why the guests have diverged, or why else a checkpoint is needed.
+// Reason is why the copies have diverged, or why else a checkpoint is needed.
 type Reason uint8
 
 const (
@@ -21,7 +21,7 @@ const (
 	ReasonProtocol
 	// ReasonQueue: a bound on held frames, bytes, flows or descriptors was reached.
 	ReasonQueue
-	// ReasonLost: output of a guest was lost before it could be compared.
+	// ReasonLost: output of a copy was lost before it could be compared.
 	ReasonLost
 	// ReasonManual: an operator asked for a checkpoint.
 	ReasonManual

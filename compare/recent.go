@@ -20,7 +20,7 @@ func (r *recent[F]) findSlot(k *frame.FlowKey) **F {
 	return r.findSlotOf(&k.Peer, k.PeerPort, k.GuestPort)
 }
 
-// findOutputSlot is findSlot for the flow in which the guest has sent p.
+// findOutputSlot is findSlot for the flow in which the VM has sent p.
 func (r *recent[F]) findOutputSlot(p *frame.Parsed) **F {
 	return r.findSlotOf(&p.Dst, p.DstPort, p.SrcPort)
 }

@@ -41,7 +41,7 @@ func (e *Engine) releaseFrame(now int64, f *Frame, why Why) {
 }
 
 // releaseSegment releases the range [from, to) of f. With limited, the acknowledgement and the
-// window are lowered to what both guests could honour. With last, f returns to the caller.
+// window are lowered to what both copies could honour. With last, f returns to the caller.
 func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Num, last, limited bool, why Why) {
 	t, p := &fl.t, &f.P
 	h := frame.Header{Seq: p.Seq, Ack: p.Ack, Window: p.Window, TSVal: p.TSVal}

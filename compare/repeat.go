@@ -8,7 +8,7 @@ import "colod/internal/frame"
 func (e *Engine) handleRetransmission(now int64, fl *flow, f *Frame) {
 	t, p := &fl.t, &f.P
 	if !t.s.ok && p.Flags&frame.ACK != 0 {
-		// The header cannot be limited before the secondary has acknowledged anything. The guest
+		// The header cannot be limited before the secondary has acknowledged anything. The primary
 		// will retransmit the segment again.
 		e.deferAck(now, fl, f)
 		return

@@ -2,6 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
+// This file handles the describer's replies to the engine's requests for digests.
+
 // requestRetransmitDigests requests a digest for each held retransmission that has no request under
 // the flow's current number.
 func (e *Engine) requestRetransmitDigests(fl *flow) {

@@ -7,7 +7,7 @@ import (
 )
 
 // When ARP changes a next hop, all connections through it get a new route. The first frame of many
-// is then a retransmission or a probe, which each guest sends by its own timer. Waiting for each
+// is then a retransmission or a probe, which each copy sends by its own timer. Waiting for each
 // twin could cost one checkpoint per connection. So once a checkpoint has covered a change of route
 // in one connection, the others may repeat covered output on the new route. New output still needs
 // its twin.
@@ -41,7 +41,8 @@ func (e *Engine) followReroute(fl *flow, f *Frame) {
 }
 
 // isProbe reports whether p is an empty segment with an old sequence number, to which the client
-// responds. Guests send these for keepalive, and while the client's window is closed.
+// responds. Operating systems send such probes for keepalive, and while the client's window is
+// closed.
 func (t *tcpState) isProbe(p *frame.Parsed) bool {
 	return p.SegEnd() == p.Seq && (p.Seq.Before(t.hint) || t.known && p.Seq.Before(t.pmax))
 }

@@ -76,7 +76,7 @@ func (e *Engine) handleClientTCP(fl *flow, p *frame.Parsed) {
 	}
 }
 
-// dropResetConnection drops the held frames of a connection that the client has reset. The guests
+// dropResetConnection drops the held frames of a connection that the client has reset. The copies
 // have received the reset at different moments, which is not a divergence. If they have ignored it
 // after all, they retransmit the dropped frames like any lost segment.
 func (e *Engine) dropResetConnection(fl *flow) {

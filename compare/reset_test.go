@@ -8,13 +8,13 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestResetAtTakeover: a connection counts as closed at a takeover when the guest has taken the
-// client's reset, and else not.
+// TestResetAtTakeover: a connection counts as closed at a takeover when the VM has taken the
+// client's reset, and otherwise not.
 func TestResetAtTakeover(t *testing.T) {
-	const next = 70001 // the guests expect this of the client
+	const next = 70001 // the sequence number that the copies expect next from the client
 	for _, c := range []struct {
 		name    string
-		refused bool // the guest has asked for the connection
+		refused bool // the VM has asked for the connection
 		seq     uint32
 		closed  bool
 	}{
@@ -43,7 +43,7 @@ func TestResetAtTakeover(t *testing.T) {
 	}
 }
 
-// TestForeignReset: a reset that the guests do not take hides no difference between them.
+// TestForeignReset: a reset that the copies do not accept hides no difference between them.
 func TestForeignReset(t *testing.T) {
 	w := protected(t, Config{Hold: 20 * time.Millisecond})
 	p, s := twins(false, 1000000, 5000000, 70000, false)

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestConnectionsFollowEachOther: one client uses the same ports again and again. The guests go
+// TestConnectionsFollowEachOther: one client uses the same ports again and again. The copies go
 // through the connections at their own pace, the secondary up to one connection behind or a SYN
 // ahead; nothing is mixed up.
 func TestConnectionsFollowEachOther(t *testing.T) {

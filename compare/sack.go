@@ -6,8 +6,8 @@ import "colod/internal/frame"
 // They confirm nothing: a sender must keep its data until it is acknowledged in full (RFC 2018
 // section 8). If a takeover loses such bytes, the sender repeats them after one timeout.
 
-// sackSet holds the ranges that one guest has received beyond a hole, in the client's space.
-// When it is full it forgets the oldest. That is safe: a released header then only tells less.
+// sackSet holds the ranges that one copy has received beyond a hole, in the client's space. When it
+// is full it forgets the oldest. That is safe: a released header then only tells less.
 type sackSet struct {
 	n int             // the number of valid ranges in b
 	b [8][2]frame.Num // disjoint ranges [left, right), the oldest first
@@ -50,7 +50,7 @@ func (s *sackSet) dropAcknowledged(ack frame.Num) {
 	}
 }
 
-// coversRange reports whether the guest has received all of [l, r), given that it has acknowledged
+// coversRange reports whether this copy has received all of [l, r), given that it has acknowledged
 // ack.
 func (s *sackSet) coversRange(ack, l, r frame.Num) bool {
 	if r.AtMost(ack) {

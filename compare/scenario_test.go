@@ -14,24 +14,24 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScenarios plays the stories of testdata/*.txt: what each guest and the client say, when the
+// TestScenarios plays the stories of testdata/*.txt: what each copy and the client send, when the
 // links deliver, checkpoints and losses, with the transcript of what both sides do as the expected
-// text. Numbers are stream offsets: 0 is the first byte after the SYN, of the guest for data and of
+// text. Numbers are stream offsets: 0 is the first byte after the SYN, of the VM for data and of
 // the client for acknowledgements.
 //
 // Commands:
 //
-//	world [hold=20ms] [solo]      a new pair, after its arming checkpoint unless solo
-//	primary, secondary, client    let one speak, a frame a line (see scene.frame)
+//	world [hold=20ms] [solo]      a new VM, after its first checkpoint unless solo is given
+//	primary, secondary, client    let that side send, one frame per line (see scene.frame)
 //	deliver [n] [a|b]             both links until they rest, or n items to one side
 //	wait d                        time passes, the engine ticks
 //	checkpoint, begin, end, abort, solo, promote
-//	logged from=n to=n            the log of the secondary's node has the client's bytes [from, to)
+//	logged from=n to=n            the log of the secondary's host has the client's bytes [from, to)
 //	buffer [off]                  the epochs that begin with the next checkpoints are buffered, or not
-//	notify                        the other node is told how far the released streams go
+//	notify                        the other host is told how far the released streams go
 //	stats                         counters that are not zero
 //
-// Run with -rewrite to make the transcripts anew; commit only what you understand.
+// Run with -rewrite to write the transcripts again; commit only what you understand.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		s := &scene{}
@@ -356,9 +356,9 @@ func (s *scene) show(p *frame.Parsed, buf []byte, iss uint32) string {
 	return b.String()
 }
 
-// frame makes what a line says:
+// frame builds the frame that a line describes:
 //
-//	syn [mss=1460] [iss=n]        a SYN; for guests a guest-initiated connection
+//	syn [mss=1460] [iss=n]        a SYN; from a copy, it opens an outgoing connection
 //	syn-ack [mss=1460] [iss=n] [ciss=n]
 //	data OFF TEXT|*N [ack=n] [win=500] [fin] [sack=a-b] [ts=n]   *N: N bytes of a pattern
 //	ack N [seq=OFF] [win=500] [sack=a-b] [ts=n]

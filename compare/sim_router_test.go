@@ -1,10 +1,10 @@
 package compare
 
-// In a simulation with routes, sim.P is a far server, and both guests only forward its segments to
+// In a simulation with routes, sim.P is a far server, and both copies only forward its segments to
 // the client. The line is between the server and the VM. The client's segments return through
 // another card, whose comparison is left out.
 
-// router is the state of such a VM.
+// router is the state of a VM that forwards segments.
 type router struct {
 	toVM, toServer []timed[segment]
 	inP, inS       []timed[segment] // what each copy has still to forward

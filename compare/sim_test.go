@@ -10,9 +10,9 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// The simulation: two guests with a small but real TCP (congestion window, retransmission, delayed
-// acknowledgements, windows), each with timing of its own, a client with another, the engine and
-// the describer between them, links with delay and loss, and a coordinator that answers each
+// The simulation: two copies with a small but real TCP (congestion window, retransmission, delayed
+// acknowledgements, windows), each with timing of its own, a client with its own TCP, the engine
+// and the describer between them, links with delay and loss, and a coordinator that answers each
 // divergence with a checkpoint. Time is in microseconds and moves in ticks.
 
 const tickLen = 100
@@ -238,23 +238,23 @@ func (e *tcpEnd) consume(n int) {
 type simConfig struct {
 	seed     uint64
 	v6, ts   bool
-	download int // bytes of the guest, -1: echo of the upload
+	download int // bytes that the VM sends; -1: an echo of the upload
 	upload   int
 
-	lag, lagP    int64 // largest extra delay of each guest, us
-	link         int64 // one way delay between the nodes
+	lag, lagP    int64 // largest extra delay of each copy, us
+	link         int64 // one way delay between the hosts
 	net          int64 // one way delay to the client
 	lossToClient float64
-	lossToGuest  float64 // before the tap: both guests miss it
+	lossToGuest  float64 // before the tap: both copies miss it
 	lossToS      float64 // the secondary's tap drops it
 	line         lossyLine
 	routes       bool // the VM forwards the download of a far server; see sim_router_test.go
-	log          bool // the secondary's node logs input and says so; else clients are told what its guest has
-	slowRead     int  // bytes that guests' applications read in a tick, 0: all
+	log          bool // the secondary's host logs input and reports it; else clients are told what the secondary has
+	slowRead     int  // bytes that the copies' applications read in a tick, 0: all
 	checkpointAt []int64
-	differAt     int     // the guests' streams differ from here until a checkpoint, 0: never
+	differAt     int     // the copies' streams differ from here until a checkpoint, 0: never
 	lossToA      float64 // the primary's tap drops it
-	killAt       int64   // the primary and its node die
+	killAt       int64   // when the primary and its host die
 	maxTime      int64
 }
 
@@ -271,11 +271,11 @@ type sim struct {
 	p, s conn
 	P, S tcpEnd
 	C    tcpEnd
-	data []byte // of the guest
+	data []byte // the bytes that the VM sends
 	up   []byte
 
 	toClient []timed[[]byte]
-	toGuest  []timed[segment] // at node A
+	toGuest  []timed[segment] // at host A
 	toBlink  []timed[any]     // mirrored input and messages, one order
 	toAlink  []timed[upward]
 	toS, toP []timed[segment]
@@ -288,13 +288,13 @@ type sim struct {
 	opened      bool
 	promoted    bool
 	adjusted    Adjusted
-	log         []timed[segment] // input log of the secondary's node, with the time when it was last given
+	log         []timed[segment] // input log of the secondary's host, with the time when it was last given
 }
 
-// again is how long the log waits for the secondary's guest, us.
+// again is how long the input log waits for the secondary, us.
 const again = 20_000
 
-// giveAgain gives the secondary's guest what only the log has.
+// giveAgain gives the secondary the input that only the log has.
 func (s *sim) giveAgain(all bool) {
 	kept := s.log[:0]
 	for _, x := range s.log {
@@ -341,7 +341,7 @@ func newSim(t tb, cfg simConfig) *sim {
 	return s
 }
 
-// frameOf is the frame that a guest sends for g.
+// frameOf is the frame that a copy sends for g.
 func (s *sim) frameOf(c *conn, g segment, other bool) []byte {
 	flags := uint8(frame.ACK)
 	if g.fin {
@@ -396,7 +396,7 @@ func (s *sim) fromS(g segment) {
 		s.s.ts = 5000 + uint32(s.now/1000)
 	}
 	if s.ckpt != 0 {
-		return // stopped describing; a copy of the primary's replaces the guest soon
+		return // stopped describing; a copy of the primary soon replaces the secondary
 	}
 	s.w.secondary(s.frameOf(&s.s, g, s.skew))
 	s.flushLinks()
@@ -515,8 +515,8 @@ func (s *sim) tick() {
 	}
 }
 
-// soloTick is a tick after the loss of the primary: the secondary's guest speaks, rewritten into
-// the clients' space.
+// soloTick is a tick after the loss of the primary: the secondary's output is rewritten into the
+// clients' space, and reaches them.
 func (s *sim) soloTick() {
 	w := s.w
 	if !s.promoted {
@@ -584,7 +584,7 @@ func (s *sim) speakSegment(g segment) {
 	s.speak(s.frameOf(&s.s, g, s.skew))
 }
 
-// speak sends a frame of the promoted guest to the client.
+// speak sends a frame of the promoted secondary to the client.
 func (s *sim) speak(buf []byte) {
 	var p frame.Parsed
 	frame.Parse(buf, &p)
@@ -614,8 +614,8 @@ func (s *sim) endCheckpoint() {
 	s.skew = false
 	s.toS = append([]timed[segment](nil), s.toP...)
 	s.router.inS = append([]timed[segment](nil), s.router.inP...)
-	// What is on its way to the describer belongs to the old epoch; the input behind the mark is
-	// the new guest's.
+	// Messages on their way to the describer belong to the old epoch. The input behind the mark is
+	// for the secondary after the checkpoint.
 	for _, x := range s.toBlink {
 		if m, ok := x.v.(Message); ok {
 			w.got++
@@ -706,8 +706,8 @@ func (s *sim) String() string {
 	return fmt.Sprintf("%d ms, %d checkpoints, %+v", s.now/1000, s.checkpoints, s.w.e.Stats())
 }
 
-// TestProgress: with both nodes well, the client gets everything in bounded time, whatever the
-// cuts, delays and losses, and the guests' congestion windows are driven by nothing but released
+// TestProgress: with both hosts healthy, the client gets everything in bounded time, whatever the
+// cuts, delays and losses, and the copies' congestion windows are driven by nothing but released
 // frames.
 func TestProgress(t *testing.T) {
 	runs := map[string]simConfig{

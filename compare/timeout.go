@@ -15,9 +15,9 @@ func (e *Engine) SetBudget(d time.Duration) {
 
 // computeTimeout returns the timeout of a wait that began at since.
 //
-// A guest is slow after it was loaded: its caches are cold, and an emulator translates its code
-// again. A checkpoint for that would only make it slow again. So each timeout early in an epoch
-// doubles the timeout for the WarmUp of the next epochs.
+// The secondary is slow after it has loaded a checkpoint: its caches are cold, and an emulator
+// translates its code again. A checkpoint for that would only make it slow again. So each timeout
+// early in an epoch doubles the timeout for the WarmUp of the next epochs.
 func (e *Engine) computeTimeout(since int64) int64 {
 	if e.slow == 0 || since-e.resumed >= int64(WarmUp) {
 		return e.hold

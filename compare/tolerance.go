@@ -9,19 +9,19 @@ import (
 	"colod/internal/frame"
 )
 
-// Tolerance is a rule that declares a difference between the two guests' bytes harmless. Exactly
+// Tolerance is a rule that declares a difference between the two copies' bytes harmless. Exactly
 // one of Header, Pattern and Uncompared must be set.
 //
-// A rule cannot corrupt a stream. Both guests must send the same number of bytes, so all stream
-// positions stay equal. The primary's bytes are the ones released, also in retransmissions. Nothing
-// may differ outside of what the rule names.
+// A rule cannot corrupt a stream. Both copies must send the same number of bytes, so all stream
+// positions stay equal. The primary's bytes are those that are released, also in retransmissions.
+// Nothing may differ outside of what the rule names.
 type Tolerance struct {
 	// Name identifies the rule in counters and reports.
 	Name string
 	// Kind is frame.KindTCP or frame.KindUDP.
 	Kind frame.Kind
-	// Port is the guest's port, and PeerPort the other end's. 0 matches any port, but at least one
-	// must be set.
+	// Port is the VM's port, and PeerPort the other end's port. 0 matches any port, but at least
+	// one must be set.
 	Port, PeerPort uint16
 	// Header is the name of a header field of an HTTP/1 response, such as Date. For Date, both
 	// values must be dates of RFC 9110 section 5.6.7, at most MaxDateSkew seconds apart.
@@ -35,7 +35,7 @@ type Tolerance struct {
 
 // Bounds of tolerances.
 const (
-	// MaxDateSkew is how far apart two Date headers may be, in seconds. More means that a guest's
+	// MaxDateSkew is how far apart two Date headers may be, in seconds. More means that one copy's
 	// clock is wrong.
 	MaxDateSkew = 60
 	// MaxToleratedRun bounds what one header or one match of a pattern may hide, in bytes.
@@ -96,7 +96,7 @@ func (t *Tolerance) appliesTo(k *frame.FlowKey) bool {
 	return t.Kind == k.Kind && (t.Port == 0 || t.Port == k.GuestPort) && (t.PeerPort == 0 || t.PeerPort == k.PeerPort)
 }
 
-// window holds both guests' bytes of a differing range, with the context that rules need.
+// window holds both copies' bytes of a differing range, with the context that rules need.
 type window struct {
 	mine   []byte // the primary's bytes
 	theirs []byte // the secondary's: as long as mine, and equal to it outside of [from, to)

@@ -196,7 +196,7 @@ func TestToleranceHoldIsBounded(t *testing.T) {
 	w.noLoans()
 }
 
-// TestToleranceCuts: the two guests cut the response differently, anywhere.
+// TestToleranceCuts: the two copies cut the response differently, anywhere.
 func TestToleranceCuts(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w, p, s := tolerant(rt, dateRule)

@@ -66,7 +66,7 @@ const (
 	WhyCovered
 	// WhySolo: the ownership record lets this host run the VM unprotected.
 	WhySolo
-	// WhyAck: the engine has made or lowered an acknowledgement that both guests could honour.
+	// WhyAck: the engine has made or lowered an acknowledgement that both copies could honour.
 	WhyAck
 	// WhyUncompared: the datagram is NTP, or a tolerance exempts it from comparison.
 	WhyUncompared
@@ -144,7 +144,7 @@ type Ask struct {
 	Len   uint32    // its length; 0 for a datagram
 	Index uint64    // the datagram's index
 	ID    uint32    // echoed in the Raw reply
-	Fine  bool      // the guests cut this stream differently, so use small pieces from now on
+	Fine  bool      // the copies cut this stream differently, so use small pieces from now on
 }
 
 // Watermark reports how far the output of a flow was released.
@@ -289,7 +289,7 @@ type Divergence struct {
 	// It is "" if none has, or if this divergence cannot be a consequence.
 	Rule string
 	// Overtaken, with ReasonSilenceSecondary, means that the secondary is not slow: it has
-	// continued in other flows and skipped this output. The guests serve their clients in different
+	// continued in other flows and skipped this output. The copies serve their clients in different
 	// orders.
 	Overtaken bool `since:"evidence"`
 	// Passed is a weaker sign of the same: the secondary sent other output while this one waited.
@@ -339,16 +339,16 @@ func (o *DescOut) Reset() {
 	o.digests = o.digests[:0]
 }
 
-// Adjusted is a connection whose sequence numbers or timestamps differ between a promoted guest and
-// its client. The offsets are added to the guest's numbers, and subtracted from the client's
-// acknowledgements and echoes.
+// Adjusted is a connection whose sequence numbers or timestamps differ between a promoted secondary
+// and its client. The offsets are added to the secondary's numbers, and subtracted from the
+// client's acknowledgements and echoes.
 type Adjusted struct {
 	Key    frame.FlowKey // the connection
 	SeqOff uint32        // the offset of sequence numbers
 	TSOff  uint32        // the offset of timestamps
 	HasTS  bool          // the connection uses timestamps
 	// LastTS is the newest timestamp that the former primary may have sent, in its own space. Both
-	// offsets are 0 if only the guests' clocks may differ.
+	// offsets are 0 if only the copies' clocks may differ.
 	LastTS uint32
 	// Closed is set if the connection is closed or reset, so only late retransmissions remain.
 	Closed bool

@@ -10,9 +10,9 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestWatermarkFar: the secondary's node hears of the release of each datagram, in whatever order
-// they leave, also long after one that is never released: here the primary's guest did not get the
-// first question.
+// TestWatermarkFar: the secondary's host learns of the release of each datagram, in whatever order
+// they leave, also long after a datagram that is never released: here the primary did not get the
+// first request.
 func TestWatermarkFar(t *testing.T) {
 	guest, client := frametest.A("192.0.2.10:53"), frametest.A("198.51.100.7:1000")
 	say := func(id int) []byte {
@@ -65,8 +65,9 @@ func TestWatermarkFar(t *testing.T) {
 	})
 }
 
-// TestAckOfWhatWasNeverSent: an acknowledgement of bytes that the guest has not sent, such as of a
-// connection that a lost translation has torn, moves nothing: the guests' own words count.
+// TestAckOfWhatWasNeverSent: an acknowledgement of bytes that the VM has not sent, such as in a
+// connection that a lost translation has broken, moves no position. Only the copies' own output
+// counts.
 func TestAckOfWhatWasNeverSent(t *testing.T) {
 	for _, off := range []uint32{1 << 20, 1 << 30, 1<<31 - 2, 1 << 31, 3 << 30} {
 		w := newWorld(t, Config{})

@@ -6,7 +6,7 @@ import "colod/internal/frame"
 // position that stands still while its stream moves on would later seem to lie ahead. Each position
 // of a flow is therefore of one of these kinds:
 //
-//   - It moves with its stream: v, pmax, rel, hint, relAck, the guests' acknowledgements and
+//   - It moves with its stream: v, pmax, rel, hint, relAck, the copies' acknowledgements and
 //     windows, and the describer's hi, nxt and rel. The describer's una does too, because the
 //     describer asks for a checkpoint once it keeps Config.MaxBytes beyond it.
 //   - It is forgotten when the stream has passed it: pieces, SACK blocks, log, covered and una.

@@ -30,7 +30,7 @@ func forEachWrap(t *testing.T, test func(t *testing.T, w *world, c *conn, stride
 	}
 }
 
-// sendFromBoth lets both guests send buf.
+// sendFromBoth lets both copies send buf.
 func (w *world) sendFromBoth(buf []byte) {
 	w.secondary(buf)
 	w.settle()

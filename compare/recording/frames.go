@@ -9,9 +9,9 @@ import (
 	"colod/internal/frame"
 )
 
-// Frames calls fn with each Ethernet frame of a recording: those that the primary's guest sent and
-// those that it received. The frame is valid until fn returns. whole says that the recording was
-// ended in order.
+// Frames calls fn with each Ethernet frame of a recording: those that the primary sent and those
+// that it received. The frame is valid until fn returns. whole reports whether the recording was
+// ended properly.
 func Frames(in io.Reader, fn func(at time.Time, fromGuest bool, ether []byte) error) (h *Header, whole bool, err error) {
 	r := bufio.NewReaderSize(in, 1<<20)
 	if h, _, err = begin(r); err != nil {

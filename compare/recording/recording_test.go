@@ -20,9 +20,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// pair is an engine and a describer with guests that serve HTTP-like answers over many connections,
-// cut differently, some with differing dates, each divergence answered by a checkpoint some time
-// later.
+// pair is an engine and a describer whose two copies serve HTTP-like responses over many
+// connections. The copies cut the responses differently, and some responses have differing dates.
+// Each divergence is followed by a checkpoint some time later.
 type pair struct {
 	e     *compare.Observed
 	d     *compare.Describer
@@ -272,7 +272,7 @@ func TestReplayIsIdentical(t *testing.T) {
 	}
 }
 
-// TestReplayOfSilence: the result has all figures, also of a guest that sent nothing.
+// TestReplayOfSilence: the result has all figures, also for a VM that sent nothing.
 func TestReplayOfSilence(t *testing.T) {
 	rec, _ := recordPair(t, 1, 0, 0, nil)
 	res, err := Replay(bytes.NewReader(rec), Options{Other: true})
@@ -409,8 +409,7 @@ func TestSlowDisk(t *testing.T) {
 	}
 }
 
-// TestFrames: the frames of a recording are those of the guest and of its clients, whole and in
-// order.
+// TestFrames: the frames of a recording are those of the VM and of its clients, whole and in order.
 func TestFrames(t *testing.T) {
 	data, _ := recordPair(t, 4, 50, 200, nil)
 	h, err := Info(bytes.NewReader(data))
