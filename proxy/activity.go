@@ -2,7 +2,7 @@ package proxy
 
 import "colod/internal/frame"
 
-// activity records the guest's traffic in a buffered epoch. The scheduler of checkpoints gets one
+// activity records the VM's traffic in a buffered epoch. The scheduler of checkpoints gets one
 // Talks event per epoch for each direction.
 type activity struct {
 	// reported is the traffic that was already reported in this epoch.
@@ -12,14 +12,14 @@ type activity struct {
 	later Talks
 }
 
-// noteOutput records that the guest has sent a frame.
+// noteOutput records that the VM has sent a frame.
 func (r *primary) noteOutput(p *Proxy) {
 	if r.holding || !r.activity.reported.Sent {
 		r.reportActivity(p, Talks{Sent: true})
 	}
 }
 
-// noteInput records that the guest has received a frame. Broadcast and multicast do not count.
+// noteInput records that the VM has received a frame. Broadcast and multicast do not count.
 func (r *primary) noteInput(p *Proxy, buf []byte) {
 	if (r.holding || !r.activity.reported.Heard) && len(buf) > frame.VnetLen && buf[frame.VnetLen]&1 == 0 {
 		r.reportActivity(p, Talks{Heard: true})

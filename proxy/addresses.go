@@ -48,22 +48,22 @@ type address struct {
 	vlan tags
 }
 
-// addresses holds the guest's MAC addresses, which a takeover must announce, and its IP addresses,
+// addresses holds the VM's MAC addresses, which a takeover must announce, and its IP addresses,
 // which are only shown to people.
 //
-// Every MAC address that the guest sends from is behind its port, including those of containers,
-// nested VMs and VRRP. An IP address counts only if the guest claims it by ARP or a neighbour
+// Every MAC address that the VM sends from is behind its port, including those of containers,
+// nested VMs and VRRP. An IP address counts only if the VM claims it by ARP or a neighbour
 // advertisement. A source address proves nothing: a server behind a load balancer responds from the
 // balancer's address, and a router forwards other hosts' packets.
 //
-// The primary sends each change to the secondary. The secondary's guest may get no input, and its
-// proxy has not seen the traffic from before the VM was copied.
+// The primary sends each change to the secondary. The secondary may get no input, and its proxy has
+// not seen the traffic from before the VM was copied.
 type addresses struct {
-	// stations holds the MAC addresses behind the guest's port.
+	// stations holds the MAC addresses behind the VM's port.
 	stations recent[station, struct{}]
-	// own maps each IP address that the guest has claimed to its MAC address.
+	// own maps each IP address that the VM has claimed to its MAC address.
 	own recent[address, [6]byte]
-	// inUse holds those of own that the guest has claimed or sent from lately.
+	// inUse holds the addresses in own that the VM has claimed or sent from lately.
 	inUse recent[address, struct{}]
 	// expiresAt is when (ns) the next generation of inUse begins.
 	expiresAt int64
@@ -71,16 +71,16 @@ type addresses struct {
 	changes []addressChange
 	// stationsChanged is set when stations changes, and reset by secondary.followAddresses.
 	stationsChanged bool
-	// follows is set on a secondary whose primary sends its changes. The local guest's claims are
-	// ignored then: they may differ from the primary's, and the next checkpoint would undo them.
+	// follows is set on a secondary whose primary sends its changes. This copy's claims are ignored
+	// then: they may differ from the primary's, and the next checkpoint would undo them.
 	follows bool
 
-	// lastOut is the source of the last frame from the guest. Most frames repeat it and need no
+	// lastOut is the source of the last frame from the VM. Most frames repeat it and need no
 	// lookup. It is reset when stations changes.
 	lastOut source
-	// lastIn is the same for frames to the guest.
+	// lastIn is the source of the last frame to the VM.
 	lastIn source
-	// lastIP is the IP source of the last frame from the guest.
+	// lastIP is the IP source of the last frame from the VM.
 	lastIP [16]byte
 }
 
@@ -105,7 +105,7 @@ func (a *addresses) init() {
 // addressLife is how long (ns) an unused IP address is shown at least, and half as long as at most.
 const addressLife = int64(300e9)
 
-// expireUnused hides IP addresses that the guest no longer sends from. Quiet MAC addresses stay,
+// expireUnused hides IP addresses that the VM no longer sends from. Quiet MAC addresses stay,
 // because a switch may remember their port for any time.
 func (a *addresses) expireUnused(now int64) {
 	if now >= a.expiresAt {
@@ -114,7 +114,7 @@ func (a *addresses) expireUnused(now int64) {
 	}
 }
 
-// learnFromOutput records the addresses that a frame of the guest uses or claims.
+// learnFromOutput records the addresses that a frame of the VM uses or claims.
 func (a *addresses) learnFromOutput(buf []byte, p *frame.Parsed) {
 	if len(buf) < tagsAt {
 		return
@@ -139,7 +139,7 @@ func (a *addresses) learnFromOutput(buf []byte, p *frame.Parsed) {
 	}
 }
 
-// learnFromInput forgets an address of the guest if a frame shows that another machine uses it. The
+// learnFromInput forgets an address of the VM if a frame shows that another machine uses it. The
 // card's own MAC address is never forgotten, because the other host may still send a late frame
 // from it.
 func (a *addresses) learnFromInput(buf []byte, p *frame.Parsed, card net.HardwareAddr) {
@@ -164,7 +164,7 @@ func (a *addresses) learnFromInput(buf []byte, p *frame.Parsed, card net.Hardwar
 // maxListed bounds the addresses in the statistics.
 const maxListed = 16
 
-// listIPs returns the lowest IP addresses of the guest, in order.
+// listIPs returns the lowest IP addresses of the VM, in order.
 func (a *addresses) listIPs() (ips []netip.Addr) {
 	a.eachInUse(func(at address, _ [6]byte) {
 		ip := netip.AddrFrom16(at.ip).Unmap()
@@ -230,8 +230,8 @@ func parseClaim(buf []byte, p *frame.Parsed) (ip [16]byte, mac [6]byte, ok bool)
 // BridgeEntry is a MAC address that the host's bridge has learned.
 type BridgeEntry struct {
 	MAC    [6]byte // the address
-	VLAN   uint16  // the tag of the guest's frames; 0 if they are untagged
-	Behind bool    // it was learned on the guest's port, not on another
+	VLAN   uint16  // the tag of the VM's frames; 0 if they are untagged
+	Behind bool    // it was learned on the VM's port, not on another
 }
 
 // readBridge returns the bridge's entries. It must not run on the proxy's thread, where it would

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestListIPs: the list has the lowest addresses, each once, however many the guest claims.
+// TestListIPs: the list has the lowest addresses, each once, however many the VM claims.
 func TestListIPs(t *testing.T) {
 	var a addresses
 	a.init()

@@ -79,8 +79,8 @@ func (x *addressPair) deliver() {
 	}
 }
 
-// takeOver returns what the secondary announces beside the guest's card, and the IP addresses that
-// it shows.
+// takeOver returns the addresses that the secondary announces besides that of the VM's card, and
+// the IP addresses that it shows.
 func (x *addressPair) takeOver() (all []string) {
 	x.deliver()
 	x.b.announceAddresses()

@@ -24,8 +24,8 @@ func (*counter) Refused() []int { return nil }
 func (*counter) FD() int        { return -1 }
 func (*counter) Close() error   { return nil }
 
-// duplex is both halves of a pair in one goroutine, without sockets: what a
-// guest sends goes through pool, describer, wire format, engine and release queue.
+// duplex is the data paths of both hosts in one goroutine, without sockets. Each copy's output goes
+// through the pool, the describer, the wire format, the engine and the release queue.
 type duplex struct {
 	a, b *Proxy
 	sent *counter
@@ -60,7 +60,8 @@ func (d *duplex) take(p *Proxy) *compare.Frame {
 	return f
 }
 
-// step carries one frame of each guest through, and the client's acknowledgement of it.
+// step carries one frame of each copy through the data paths, and then the client's acknowledgement
+// of it.
 func (d *duplex) step() error {
 	d.a.nowMono, d.b.nowMono = d.a.nowMono+1, d.b.nowMono+1
 	d.b.sec.handleOutput(d.b, d.take(d.b))

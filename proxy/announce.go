@@ -9,10 +9,10 @@ import (
 	"colod/netfilter"
 )
 
-// announceAddresses announces the guest's new location to switches, and schedules the repetitions.
+// announceAddresses announces the VM's new location to switches, and schedules the repetitions.
 //
-// Neighbours need nothing, because no MAC address has changed. A claim of an IP address in the
-// guest's name could be out of date, or contradict it, as in the router flag of RFC 4861.
+// Neighbours need nothing, because no MAC address has changed. A claim of an IP address in the VM's
+// name could be out of date, or contradict the VM, as in the router flag of RFC 4861.
 func (p *Proxy) announceAddresses() {
 	if len(p.opt.MAC) != 6 {
 		return
@@ -26,8 +26,8 @@ func (p *Proxy) announceAddresses() {
 // port again.
 var announceAgain = [...]int64{200e6, 500e6, 1e9, 2e9, 5e9, 10e9}
 
-// Announce announces the guest's MAC addresses now and several times in the next seconds, as long
-// as the VM is unprotected. Call it when the other host becomes reachable again.
+// Announce announces the VM's MAC addresses now and several times in the next seconds, as long as
+// the VM is unprotected. Call it when the other host becomes reachable again.
 func (p *Proxy) Announce() {
 	entries := p.readBridge()
 	p.postCall(func() {
@@ -65,12 +65,11 @@ func (p *Proxy) repeatAnnouncement() {
 	p.announceMACs()
 }
 
-// announceMACs works in any mode of the path. Switches learn the port of each of the guest's MAC
+// announceMACs works in any mode of the path. Switches learn the port of each of the VM's MAC
 // addresses, and of the card's address in each VLAN.
 //
-// It also queries the guest for its multicast groups, so that the guest's reports open the new port
-// for them. Otherwise switches keep it closed until the next query, for up to two minutes (RFC
-// 4541).
+// It also queries the VM for its multicast groups, so that the VM's reports open the new port for
+// them. Otherwise switches keep it closed until the next query, for up to two minutes (RFC 4541).
 func (p *Proxy) announceMACs() {
 	if len(p.opt.MAC) != 6 {
 		return
@@ -89,7 +88,7 @@ func (p *Proxy) announceMACs() {
 	p.sendAnnouncements(&p.tapTX, p.openTapTX, toGuest)
 }
 
-// listStations returns the card's address in each VLAN, followed by the guest's other addresses.
+// listStations returns the card's address in each VLAN, followed by the VM's other addresses.
 func (p *Proxy) listStations() []station {
 	card := [6]byte(p.opt.MAC)
 	own, vlans := []station{{mac: card}}, map[tags]bool{{}: true}

@@ -13,9 +13,9 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// announced are the frames of a takeover, each with its VLAN, its MAC address and the IP address
-// that it claims, after the guest has sent some frames and got others. The IP addresses that are
-// shown to people follow.
+// announced returns the frames of a takeover, each with its VLAN, its MAC address and the IP
+// address that it claims, after the VM has sent some frames and got others. The IP addresses that
+// are shown to people follow.
 func announced(sent, got [][]byte) (all []string) {
 	p := bareProxy(roleSecondary)
 	p.opt.MAC = net.HardwareAddr{0x52, 0x54, 0, 0x12, 0x34, 0x56}
@@ -51,9 +51,9 @@ func announced(sent, got [][]byte) (all []string) {
 	return all
 }
 
-// TestOnlyMACAddressesAreAnnounced: colod claims no IP address for the guest. It shows those that
-// the guest answers for by ARP and neighbour advertisements, until another host does. What the
-// guest merely sends from may be a balancer's, or a routed network's.
+// TestOnlyMACAddressesAreAnnounced: colod claims no IP address for the VM. It shows the addresses
+// that the VM answers for by ARP and neighbour advertisements, until another host does. An address
+// that the VM merely sends from may be a balancer's, or a routed network's.
 func TestOnlyMACAddressesAreAnnounced(t *testing.T) {
 	ip := netip.MustParseAddr
 	link := func(mac byte, vlan ...uint16) frametest.Link {
@@ -95,7 +95,7 @@ func TestOnlyMACAddressesAreAnnounced(t *testing.T) {
 	}
 }
 
-// FuzzAddresses: whatever the guest and others send, what is announced are whole frames.
+// FuzzAddresses: whatever the VM and others send, the announcements are whole frames.
 func FuzzAddresses(f *testing.F) {
 	ip := netip.MustParseAddr
 	tagged := frametest.Link{VLAN: []uint16{7, 8}}

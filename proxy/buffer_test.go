@@ -8,11 +8,11 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestBufferedEpochs: output waits for the checkpoint that covers it, and the pair goes back to
-// comparing with the next one.
+// TestBufferedEpochs: output waits for the checkpoint that covers it, and the two hosts return to
+// comparing with the next checkpoint.
 func TestBufferedEpochs(t *testing.T) {
 	p := newPair(t)
-	p.knows(p.client, "eth0", p.mac, guestIP) // so that the guest holds nothing but answers to what is said below
+	p.knows(p.client, "eth0", p.mac, guestIP) // so that the VM's held output is only the responses to the requests below
 	p.echoDatagrams()
 	p.protect(0, 1)
 	say, got, _ := p.talk(frame.KindUDP)
@@ -73,7 +73,7 @@ func TestSilentCheckpoints(t *testing.T) {
 	a, b := p.proxy[0], p.proxy[1]
 	a.SetBuffered(true)
 	p.checkpoint(0, 1)
-	p.rest() // a checkpoint is silent only if the primary's node has heard of the end of the one before
+	p.rest() // a checkpoint is silent only if the primary's host has learned that the previous one has ended
 	begin := func() {
 		p.epoch++
 		p.must(a.BeginCheckpoint(p.ctx(), p.epoch))
@@ -93,7 +93,7 @@ func TestSilentCheckpoints(t *testing.T) {
 		t.Errorf("%d and %d bytes were sent for silent checkpoints", out, back)
 	}
 	begin()
-	end() // before the other side's data path hears that its guest runs
+	end() // before the other host's data path learns that its copy runs
 	a.SetBuffered(false)
 	p.epoch++
 	begun := make(chan error, 1)
@@ -126,8 +126,8 @@ func (p *pair) lastCovered() (c Covered) {
 	return c
 }
 
-// TestTalks: in buffered epochs the data path tells once of each that the guest has sent something
-// and that it was sent something.
+// TestTalks: in each buffered epoch, the data path reports once that the VM has sent a frame, and
+// once that it has received one.
 func TestTalks(t *testing.T) {
 	p := newPair(t)
 	p.echoDatagrams()

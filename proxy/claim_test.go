@@ -10,9 +10,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestLoserKeepsStill: while another node may speak, nothing leaves this one that would have
-// switches send clients' frames here: no answer about the guest's address, no question for the
-// time. If this node wins the record after all, each leaves once.
+// TestLoserKeepsStill: while another host may be the primary, no frame leaves this host that would
+// make switches send clients' frames here: no response about the VM's address, and no request for
+// the time. If this host wins the ownership record after all, each frame leaves once.
 func TestLoserKeepsStill(t *testing.T) {
 	p := bareProxy(rolePrimary)
 	p.direct, p.link = &Direct{Proxy: p}, NewDirectLink("b", func([]byte) {}, func() {})

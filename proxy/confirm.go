@@ -58,19 +58,19 @@ func (t *toLog) confirmUpTo(n uint64, give func(*trackedInput)) error {
 	return nil
 }
 
-// owed is input that was acknowledged to clients while this host had the secondary, and that the
-// guest has not acknowledged. After a takeover, only this host can deliver it.
+// owed is input that was acknowledged to clients while this host had the secondary, and that this
+// copy has not acknowledged. After a takeover, only this host can deliver it.
 type owed struct {
-	log   *inputlog.Log // the former secondary's log, in the guest's sequence space
+	log   *inputlog.Log // the former secondary's log, in this copy's sequence space
 	since int64         // when the takeover happened
 }
 
-// owedLongest is how long (ns) after a takeover the first checkpoint waits for the guest to accept
-// owed input. A guest that has dropped a connection without a reset never accepts it.
+// owedLongest is how long (ns) after a takeover the first checkpoint waits for the VM to accept
+// owed input. A VM that has dropped a connection without a reset never accepts it.
 const owedLongest = int64(20e9)
 
-// replayOwedInput injects all input that the guest has not acknowledged, and rewrites the log's
-// frames permanently into the guest's sequence space. It sets Proxy.owed if any such input remains,
+// replayOwedInput injects all input that this copy has not acknowledged, and rewrites the log's
+// frames permanently into this copy's sequence space. It sets Proxy.owed if any such input remains,
 // because clients may have had it acknowledged.
 func (s *secondary) replayOwedInput(p *Proxy) {
 	var pd frame.Parsed

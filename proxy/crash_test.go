@@ -15,15 +15,15 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// crashPoint is where on the way "log, then output, then notify" the primary's node dies.
+// crashPoint is where on the way "log, then output, then notify" the primary's host dies.
 type crashPoint int
 
 const (
-	beforeLog    crashPoint = iota // the request never reached the other node
-	beforeLogAck                   // the other node has it, and has answered, but this one does not know
+	beforeLog    crashPoint = iota // the request never reached the other host
+	beforeLogAck                   // the other host has the request, and has confirmed it, but this host does not know
 	beforeOutput                   // both have said the answer; it has not left
-	beforeNotice                   // it has left; the other node was not told
-	afterNotice                    // the other node was told
+	beforeNotice                   // the response has left; the other host was not told
+	afterNotice                    // the other host was told
 )
 
 func (c crashPoint) String() string {
@@ -38,9 +38,9 @@ type outcome struct {
 	copies int
 }
 
-// TestInvariant4CrashPoints kills the primary's node at each point of the way of one answer, for
-// each protocol. What the survivor sends follows from what it was told: all that it was not told to
-// have been released, at once, and nothing else.
+// TestInvariant4CrashPoints kills the primary's host at each point on the way of one response, for
+// each protocol. The surviving host at once sends all output that was not reported to it as
+// released, and nothing else.
 func TestInvariant4CrashPoints(t *testing.T) {
 	want := map[crashPoint]outcome{
 		beforeLog:    {emitted: false, copies: 0}, // TCP: the client sends its request again

@@ -14,16 +14,16 @@ import (
 
 // This file keeps a checkpoint from losing datagrams. Here that word means all input but TCP.
 //
-// QEMU reads one frame at a time from the tap. If the guest cannot take that frame, QEMU keeps it
-// and reads no more. When QEMU pauses the VM, it discards the frame that it keeps (net/net.c,
-// net_vm_change_state_handler; QEMU 7.2 to 11.2). That is a frame for which the guest had no
-// buffer, or the first that came while the checkpoint's thread waited for the vCPUs to stop.
-// Nothing shows whether QEMU has discarded a frame, so a datagram cannot be repeated as TCP is
-// (late.go).
+// QEMU reads one frame at a time from the tap. If the VM cannot take that frame, QEMU keeps it and
+// reads no more. When QEMU pauses the VM, it discards the frame that it keeps (net/net.c,
+// net_vm_change_state_handler; QEMU 7.2 to 11.2). That is a frame for which the VM had no buffer,
+// or the first that came while the checkpoint's thread waited for the vCPUs to stop. Nothing shows
+// whether QEMU has discarded a frame, so a datagram cannot be repeated as TCP is (late.go).
 //
 // So a primary's datagrams take a detour through the proxy, while the kernel still forwards TCP.
-// From Hold until QEMU's STOP, they wait in the detour's socket. Hold completes when the guest has
-// those that were forwarded before. Both copies then get the waiting ones after the checkpoint.
+// From Hold until QEMU's STOP, they wait in the detour's socket. Hold completes when the VM has the
+// datagrams that were forwarded before. Both copies then get the waiting datagrams after the
+// checkpoint.
 
 // Detour is the interface of *netfilter.Detour.
 type Detour interface {
@@ -34,8 +34,8 @@ type Detour interface {
 // OpenDetour is the type of netfilter.Path.OpenDetour.
 type OpenDetour func(listen func(device string, mark uint32) error) (Detour, error)
 
-// filler is a frame that QEMU may discard in place of a datagram. Once QEMU has read it, the guest
-// has all frames before it. Its addresses are zero, so the VM's card drops it unless that card is
+// filler is a frame that QEMU may discard in place of a datagram. Once QEMU has read it, the VM has
+// all frames before it. Its addresses are zero, so the VM's card drops it unless that card is
 // promiscuous.
 var filler = make([]byte, frame.VnetLen+60)
 
@@ -59,10 +59,10 @@ type detour struct {
 	err error
 	// isHeld is set while rx is not read.
 	isHeld bool
-	// isUnconfirmed is set if a datagram was forwarded that the guest may not have yet.
+	// isUnconfirmed is set if a datagram was forwarded that the VM may not have yet.
 	isUnconfirmed bool
-	// isStalled is set if the guest has not taken its input within tapPatience. It may have no
-	// driver, or more input than it can handle. No checkpoint waits for it until the tap is empty.
+	// isStalled is set if the VM has not taken its input within tapPatience. It may have no driver,
+	// or more input than it can handle. No checkpoint waits for it until the tap is empty.
 	isStalled bool
 	// waitUntil is when the present wait for the tap ends at the latest, or 0 if there is none.
 	waitUntil int64
@@ -183,7 +183,7 @@ func (p *Proxy) isTapEmpty() bool {
 }
 
 // holdDatagrams stops forwarding datagrams. It returns a function that calls reply, but only when
-// the guest has the earlier datagrams. If none has come in this epoch, there is no wait.
+// the VM has the earlier datagrams. If none has come in this epoch, there is no wait.
 func (p *Proxy) holdDatagrams(reply func(error)) func(error) {
 	d := p.detour
 	if d == nil {

@@ -36,7 +36,7 @@ func (p *pair) useTap(side int, use func(fd int) error) {
 	p.must(err)
 }
 
-// inbox records the first word of each datagram that the guests receive on port 514.
+// inbox records the first word of each datagram that the copies receive on port 514.
 type inbox struct {
 	p     *pair
 	conns map[string]net.Conn
@@ -77,7 +77,7 @@ func (in *inbox) send(ip, word string, size int) {
 	in.p.must(err)
 }
 
-// expect waits until a guest has received as many datagrams as want has, and compares them.
+// expect waits until a copy has received as many datagrams as want has, and compares them.
 func (in *inbox) expect(side int, want ...string) {
 	in.p.t.Helper()
 	var got []string
@@ -130,7 +130,7 @@ func TestDatagramsWhileStopping(t *testing.T) {
 	in.expect(1, append(want, "last")...)
 }
 
-// TestHoldWaitsForTheGuest: a checkpoint does not begin while a datagram is in the tap. A guest that
+// TestHoldWaitsForTheGuest: a checkpoint does not begin while a datagram is in the tap. A VM that
 // takes no input delays only one checkpoint.
 func TestHoldWaitsForTheGuest(t *testing.T) {
 	p := newPair(t)

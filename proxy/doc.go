@@ -1,7 +1,7 @@
-// Package proxy is the data path of a protected VM: it captures the guest's output before the
-// network sees it, and decides, with package compare, when to release it.
+// Package proxy is the data path of a protected VM: it captures the VM's output before the network
+// sees it, and decides, with package compare, when to release it.
 //
-// One goroutine per Proxy, called its thread, owns all state. It reads the guest's tap through a
+// One goroutine per Proxy, called its thread, owns all state. It reads the VM's tap through a
 // packet socket, passes the frames to the comparison, and sends released frames out of the uplink.
 // It also exchanges messages with the peer, the data path on the other host, over one connection
 // (the Link). No frame is handed from one goroutine to another. Frames keep their virtio-net header

@@ -11,9 +11,11 @@ import (
 // msgCkptBegin is still in flight. Two waits keep the order that the round trips would give:
 //
 //   - The secondary's relay holds back QEMU's request until the data path there has received
-//     msgCkptBegin (AwaitBegin). Otherwise it would describe a guest that has been replaced.
+//     msgCkptBegin (AwaitBegin). Otherwise it would describe a secondary that the checkpoint has
+//     replaced.
 //   - The primary's data path ends the checkpoint only after msgCkptReady. Descriptors before that
-//     mark come from the replaced guest, and must never be compared with output of the new epoch.
+//     mark come from the replaced secondary, and must never be compared with output of the new
+//     epoch.
 
 // IsDifference reports whether a checkpoint's reason is that the secondary's output differs. A
 // client waits for such a checkpoint, and the secondary has just responded.
@@ -54,7 +56,8 @@ func (p *Proxy) BeginEarly(n uint64) {
 	})
 }
 
-// endWhenReady ends checkpoint n once the peer has stopped describing its former guest.
+// endWhenReady ends checkpoint n once the peer has stopped describing the secondary's output from
+// before that checkpoint.
 func (p *Proxy) endWhenReady(n uint64, resume time.Time, reply func(error)) {
 	switch r := p.pri; {
 	case r == nil || !r.early.unready:

@@ -12,7 +12,7 @@ import (
 )
 
 // beginWithoutPeer begins an early checkpoint while the secondary's thread is held, and lets the
-// primary's guest resume. It returns the outcome of Cover, which must still be open.
+// primary resume. It returns the outcome of Cover, which must still be open.
 func (p *pair) beginWithoutPeer() (covered <-chan error, freePeer func()) {
 	p.t.Helper()
 	p.awaitEcho()

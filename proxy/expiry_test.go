@@ -12,7 +12,7 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// survivor is a connection that has survived a takeover by node 1.
+// survivor is a connection that has survived a takeover by host 1.
 type survivor struct {
 	*pair
 	conn net.Conn

@@ -19,9 +19,10 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// TestFlood: SYNs of ever new clients at a guest that answers none of them, as behind a firewall,
-// do not disturb a client that is connected: each of its requests is answered, and the guests stay
-// in step. There are more than the tables have places for; COLOD_SYNS is another number.
+// TestFlood: SYNs from ever new clients to a VM that answers none of them, as behind a firewall, do
+// not disturb a client that is connected: each of its requests is answered, and the copies stay in
+// lockstep. There are more SYNs than the tables have places for, and COLOD_SYNS sets another
+// number.
 func TestFlood(t *testing.T) {
 	total := 80_000
 	if s := os.Getenv("COLOD_SYNS"); s != "" {

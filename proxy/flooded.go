@@ -16,8 +16,8 @@ func (s *secondary) keepFlooded(p *Proxy) {
 	s.flooded = flooded.Keep(flooded.Options{Bridge: p.opt.Path, Card: [6]byte(p.opt.MAC), In: p.opt.In, Log: p.few})
 }
 
-// followAddresses also keeps the segments for the guest's further MAC addresses, such as those of
-// its containers.
+// followAddresses also keeps the segments for the VM's further MAC addresses, such as those of its
+// containers.
 func (s *secondary) followAddresses(p *Proxy) {
 	if s.flooded == nil || !p.addrs.stationsChanged {
 		return
@@ -30,7 +30,7 @@ func (s *secondary) followAddresses(p *Proxy) {
 
 // replayFlooded lets the kept segments arrive at the bridge again. They then take the way of any
 // new input, with sequence adjustment. So the log must have been replayed, the input path must be
-// open, and the announcement must have shown the bridge where the guest is.
+// open, and the announcement must have shown the bridge where the VM is.
 func (s *secondary) replayFlooded(p *Proxy) {
 	if k := s.flooded; k != nil {
 		s.flooded = nil

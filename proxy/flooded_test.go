@@ -93,8 +93,8 @@ func TestFloodedSegments(t *testing.T) {
 	}
 }
 
-// TestFloodedWhileThePrimaryLives: a SYN that has reached both hosts is not replayed. One that only
-// the secondary's host got is, also if it is for a container in the VM.
+// TestFloodedWhileThePrimaryLives: a SYN that has reached both hosts is not replayed. A SYN that
+// only the secondary's host got is replayed, even if it is for a container in the VM.
 func TestFloodedWhileThePrimaryLives(t *testing.T) {
 	p, sw := newSwitchedPair(t)
 	p.protect(0, 1)

@@ -36,8 +36,8 @@ func (p *Proxy) closeFormerLink() {
 	}
 }
 
-// readFormerLink gives the guest the frames that have gone to the former primary's host. It
-// leaves out broadcast and multicast, which reach this host too.
+// readFormerLink gives the VM the frames that have gone to the former primary's host. It leaves out
+// broadcast and multicast, which reach this host too.
 func (p *Proxy) readFormerLink() {
 	const timeLen = 8 // before the frame in msgInput
 	more, err := p.formerLink.fillBuffer()
@@ -59,7 +59,7 @@ func (p *Proxy) readFormerLink() {
 		}
 		var pd frame.Parsed
 		frame.Parse(buf, &pd)
-		// The former primary's host has rewritten the segment for its own guest. Undo that, because
+		// The former primary's host has rewritten the segment for its own copy. Undo that, because
 		// forwardInput expects the client's numbers.
 		if a, ok := p.formerOffsets[pd.Key(false)]; ok {
 			seqadj.ToGuest(-a.SeqOff, -a.TSOff).Rewrite(buf, &pd)

@@ -19,7 +19,7 @@ import (
 type patientClient struct {
 	*pair
 	conn     *conn
-	received atomic.Int32 // bytes that side 1's guest has read
+	received atomic.Int32 // bytes that side 1's copy has read
 }
 
 func newPatientClient(t *testing.T) *patientClient {
@@ -113,7 +113,7 @@ func TestSegmentsFollowThePromotion(t *testing.T) {
 						t.Error(err)
 					}
 					px.formerUntil += int64(time.Minute) // for a busy machine
-					// What the guest sends must not provoke a retransmission.
+					// What the VM sends must not provoke a retransmission.
 					px.upTX.tx.Close()
 					px.upTX.tx = &sink{}
 				})

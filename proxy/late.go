@@ -9,13 +9,13 @@ import (
 
 // Deaf records that the primary may have missed the input between two times: the request for a
 // checkpoint, and QEMU's STOP. QEMU discards a frame that it reads from the tap while it pauses the
-// guest (net/net.c, net_vm_change_state_handler; seen with QEMU 7.2). If its main loop is busy,
-// that frame may have arrived milliseconds earlier. The client would retransmit it after 200 ms at
-// the earliest.
+// VM (net/net.c, net_vm_change_state_handler; seen with QEMU 7.2). If its main loop is busy, that
+// frame may have arrived milliseconds earlier. The client would retransmit it after 200 ms at the
+// earliest.
 //
-// When the guest has resumed, the data path injects again those segments that it has not
-// acknowledged. The guest treats any duplicate as a retransmission. Datagrams must not arrive
-// twice, so they are held back instead (detour.go).
+// When the VM has resumed, the data path injects again those segments that the VM has not
+// acknowledged. The VM treats any duplicate as a retransmission. Datagrams must not arrive twice,
+// so they are held back instead (detour.go).
 func (p *Proxy) Deaf(from, to time.Time) {
 	if !from.IsZero() {
 		p.missedFrom.Store(from.UnixNano())
@@ -53,7 +53,7 @@ func (l *lateInput) keepSegment(ktime int64, buf []byte, pd *frame.Parsed) {
 	l.frames = append(l.frames, lateFrame{ktime, at, len(l.mem), pd.Key(false), pd.SegEnd()})
 }
 
-// dropAcknowledged forgets the segments that pd, a frame of the guest, acknowledges.
+// dropAcknowledged forgets the segments that pd, a frame of the VM, acknowledges.
 func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
 	if len(l.frames) == 0 || pd.Kind != frame.KindTCP || pd.Flags&frame.ACK == 0 {
 		return
@@ -64,7 +64,7 @@ func (l *lateInput) dropAcknowledged(pd *frame.Parsed) {
 	})
 }
 
-// replayMissed injects into the resumed guest the segments that QEMU may have dropped.
+// replayMissed injects into the resumed VM the segments that QEMU may have dropped.
 func (l *lateInput) replayMissed(p *Proxy) {
 	from, to := p.missedFrom.Swap(0), p.missedTo.Load()
 	if from == 0 || len(l.frames) == 0 {

@@ -14,7 +14,7 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// TestLateInput: a guest is given again the segments that reached its tap while QEMU was stopping
+// TestLateInput: the VM is given again the segments that reached its tap while QEMU was stopping
 // it, once, and nothing else.
 func TestLateInput(t *testing.T) {
 	p := bareProxy(rolePrimary)
@@ -73,9 +73,9 @@ func TestLateInput(t *testing.T) {
 	}
 }
 
-// TestInputWhileStopping: what QEMU throws away while it stops the primary's guest reaches both
-// guests all the same. It is a client's SYN here: the stand-ins are no copies of each other, so a
-// connection of theirs does not outlive a checkpoint.
+// TestInputWhileStopping: input that QEMU discards while it pauses the primary still reaches both
+// copies. The input is a client's SYN here, because the stand-ins are not copies of each other, so
+// a connection of theirs does not outlive a checkpoint.
 func TestInputWhileStopping(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)

@@ -2,6 +2,8 @@ package proxy
 
 import "colod/internal/frame"
 
+// This file finds a moment for a checkpoint at which no client waits for a response.
+
 // asked tracks which clients wait for a response, indexed by the low byte of the client's port. Two
 // clients that share an entry can hide each other's request. One of them may then wait for a
 // checkpoint, like any client that sends a request during one.
@@ -15,7 +17,7 @@ type asked [256]struct {
 const longRequest = int64(100e6)
 
 // noteRequest records a client's frame if it is a request. The lower of the two ports is taken to
-// be the server's. If the guest is the client, nothing waits for it.
+// be the server's. If the VM is the client, nothing waits for it.
 func (a *asked) noteRequest(now int64, p *frame.Parsed) {
 	if p.SrcPort <= p.DstPort || p.Kind != frame.KindUDP && (p.Kind != frame.KindTCP || p.SegEnd() == p.Seq) {
 		return

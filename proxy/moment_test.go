@@ -51,7 +51,7 @@ func TestWhoWaits(t *testing.T) {
 	}
 }
 
-// TestMoment: the moment for a checkpoint is when the answer has left, not when the guest has
+// TestMoment: the moment for a checkpoint is when the response has left, not when the VM has
 // written it.
 func TestMoment(t *testing.T) {
 	d := newDuplex(t, 100)

@@ -11,8 +11,8 @@ import (
 	"colod/proxy/netnstest"
 )
 
-// TestGroupsAfterTakeover: the guest reports its multicast groups at its new port at once, where a
-// switch would else wait for the next querier.
+// TestGroupsAfterTakeover: the VM reports its multicast groups at its new port at once, where a
+// switch would otherwise wait for the next querier.
 func TestGroupsAfterTakeover(t *testing.T) {
 	p := newPair(t)
 	groups := map[netip.Addr]bool{netip.MustParseAddr("239.1.2.3"): false, netip.MustParseAddr("ff15::123"): false}

@@ -8,9 +8,10 @@ import (
 	"colod/internal/test/must"
 )
 
-// BenchmarkNotification is the price of "log, then output, then notify": the same frames with the
-// other node being told what was released, its taking note of it included, and without. The
-// difference is the price of the notification; its bytes on the link are reported beside it.
+// BenchmarkNotification measures the cost of "log, then output, then notify". It runs the same
+// frames with and without telling the other host what was released, and includes that host's work
+// on the message. The difference is the cost of the notification. Its bytes on the link are
+// reported too.
 func BenchmarkNotification(b *testing.B) {
 	for _, c := range []struct {
 		name string

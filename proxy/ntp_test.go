@@ -7,8 +7,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestTimeServersAnswer: an answer of a time server is for the primary's guest alone. The other one
-// would refuse it with an ICMP error, which is a difference.
+// TestTimeServersAnswer: an answer of a time server is for the primary alone. The secondary would
+// refuse it with an ICMP error, which is a difference.
 func TestTimeServersAnswer(t *testing.T) {
 	p := bareProxy(rolePrimary)
 	p.pri.epoch = 1

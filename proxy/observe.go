@@ -7,6 +7,8 @@ import (
 	"colod/compare"
 )
 
+// This file configures a session's engine, and attaches an observer to it, such as a recording.
+
 // makeCompareConfig returns the configuration of a session's engine.
 func (p *Proxy) makeCompareConfig(s Session, hold time.Duration) compare.Config {
 	return compare.Config{Key: s.Key, Hold: hold, HoldMax: p.opt.HoldMax, Tolerances: p.opt.Tolerances, Context: p.opt.Context}

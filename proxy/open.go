@@ -6,8 +6,9 @@ import (
 	"colod/internal/frame"
 )
 
-// openRequests tracks the TCP requests that the guest has not answered, indexed as asked is. That
-// one also counts answers that wait for their release.
+// openRequests tracks the TCP requests that the primary has not answered, indexed by the low byte
+// of the client's port. The type asked differs in that it also counts responses that wait for their
+// release.
 type openRequests struct {
 	last  [256]int64 // when the newest part of the request arrived; 0 if there is none
 	count atomic.Int32
@@ -50,8 +51,8 @@ func (o *openRequests) forgetOld(now int64) {
 	}
 }
 
-// CountAnswers returns how many requests of clients the primary's guest has not answered, and how
-// many of its frames with data have left without a checkpoint so far. Any goroutine may call it.
+// CountAnswers returns how many requests of clients the primary has not answered, and how many of
+// its frames with data have left without a checkpoint so far. Any goroutine may call it.
 func (p *Proxy) CountAnswers() (open int, agreed uint64) {
 	return int(p.open.count.Load()), p.agreedData.Load()
 }

@@ -50,9 +50,9 @@ func unacknowledged(t *testing.T, c *conn) (n int) {
 	return n
 }
 
-// TestInvariant3OwedInput: a client is told that its bytes arrived when they are in the other
-// node's log, although the guest there has lost them; the node gives them to that guest, in
-// lock-step and after a takeover, when no client would.
+// TestInvariant3OwedInput: a client's bytes are acknowledged when they are in the other host's
+// input log, although the secondary has lost them. That host gives them to its copy again, in
+// lockstep and after a takeover, when no client would.
 func TestInvariant3OwedInput(t *testing.T) {
 	for name, lost := range map[string]int32{"lock-step": 1, "takeover": 1 << 20, "takeover, lost again": 1 << 20} {
 		t.Run(name, func(t *testing.T) {
@@ -104,8 +104,9 @@ func TestInvariant3OwedInput(t *testing.T) {
 	}
 }
 
-// TestOwedInputBeforeArming: a new speaker is not protected before its guest has what only its node
-// can give it: else the next takeover, by a node that never saw those bytes, would lose them.
+// TestOwedInputBeforeArming: a new primary is not protected before it has the input that only its
+// host can give it. Otherwise the next takeover, by a host that never saw those bytes, would lose
+// them.
 func TestOwedInputBeforeArming(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)

@@ -2,9 +2,11 @@ package proxy
 
 import "time"
 
+// This file measures how long the primary and the secondary wait for each other.
+
 // fairWait is how long the secondary may take for the twin of a frame. It covers the round trip to
-// a distant host. A wait of twice as long counts in full, because the judge takes all time that
-// does not count for time in which the VM works.
+// a distant host. A wait of twice as long counts in full, because the code that judges the
+// secondary's pace treats all uncounted time as time in which the VM works.
 const fairWait = 50 * time.Millisecond
 
 // measurePace counts, for an agreed frame with data, which copy was the slower one.

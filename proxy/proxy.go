@@ -34,23 +34,23 @@ type Path interface {
 // Options configures a Proxy.
 type Options struct {
 	Pair   string           // name of the VM, for logs
-	Tap    string           // the guest's tap device
+	Tap    string           // the VM's tap device
 	Uplink string           // the device towards the bridge
-	MAC    net.HardwareAddr // address of the guest's network card
+	MAC    net.HardwareAddr // address of the VM's network card
 	Path   Path             // the kernel's filters between Tap and Uplink
 
 	// HoldMin and HoldMax bound the comparison timeout, which follows the measured cost of a
 	// checkpoint. The defaults are 5 ms and 200 ms.
 	HoldMin, HoldMax time.Duration
 
-	// Tolerances are the differences between the guests that do not count as divergences; see
+	// Tolerances are the differences between the copies that do not count as divergences; see
 	// compare.Config.
 	Tolerances []compare.Tolerance
 	// Context is how many bytes of each side a divergence shows around the difference; see
 	// compare.Config.
 	Context int
 
-	// Bridge, if set, lists the MAC addresses that the guest's bridge has learned.
+	// Bridge, if set, lists the MAC addresses that the VM's bridge has learned.
 	Bridge func() ([]BridgeEntry, error)
 
 	// In, if set, runs the functions that open sockets, for example in another network namespace.
@@ -73,7 +73,7 @@ type Options struct {
 // Talks.
 type Event interface{ event() }
 
-// Diverged reports that the guests' outputs differ, so a checkpoint is needed.
+// Diverged reports that the copies' outputs differ, so a checkpoint is needed.
 type Diverged struct {
 	compare.Divergence
 	Again bool // this adds details to an earlier report with the same ID
@@ -89,7 +89,7 @@ type Tolerated struct{ compare.Tolerated }
 // GoSolo or a new StartPrimary.
 type LinkLost struct{ Err error }
 
-// OutputLost reports that frames of the guest were dropped because the proxy was too slow. A
+// OutputLost reports that frames of the VM were dropped because the proxy was too slow. A
 // checkpoint is needed.
 type OutputLost struct{ Frames uint64 }
 
@@ -100,14 +100,14 @@ type InputLost struct{ Frames uint64 }
 // EndCheckpoint returns.
 type Covered struct {
 	N       uint64        // number of the checkpoint
-	Frames  uint64        // frames of the guest that it released
+	Frames  uint64        // frames of the VM that it released
 	Bytes   uint64        // size of these frames
 	Longest time.Duration // longest wait of one of them; 0 if none was held
 }
 
 // Talks reports traffic in a buffered epoch. Each of the two kinds is reported once per epoch. Sent
-// means that the guest has sent a frame, which now waits for the next checkpoint. Heard means that
-// it has received one.
+// means that the VM has sent a frame, which now waits for the next checkpoint. Heard means that it
+// has received a frame.
 type Talks struct{ Sent, Heard bool }
 
 // AdjustedGone reports that no rewritten connection is left, so the kernel forwards the input
@@ -182,7 +182,7 @@ type Proxy struct {
 	pool pool
 	// seqadj holds the connections that have survived a takeover and must be rewritten.
 	seqadj *seqadj.Table
-	// addrs holds the guest's addresses, which a takeover announces.
+	// addrs holds the VM's addresses, which a takeover announces.
 	addrs addresses
 
 	// tapRX captures frames on the tap. Like the next three fields, it is nil while its socket is
@@ -190,7 +190,7 @@ type Proxy struct {
 	tapRX *rx
 	// upRX captures input on the uplink while the kernel does not forward it.
 	upRX *rx
-	// tapTX queues frames for the guest.
+	// tapTX queues frames for the VM.
 	tapTX *outq
 	// upTX queues frames for the network.
 	upTX *outq
@@ -204,7 +204,7 @@ type Proxy struct {
 	pri *primary
 	// sec is the secondary's state. It is nil in all roles but roleSecondary.
 	sec *secondary
-	// owed is the input that the guest must still receive after a takeover, or nil.
+	// owed is the input that the VM must still receive after a takeover, or nil.
 	owed *owed
 	// isWaitingForDisk is the argument of ExcuseSilence, or nil.
 	isWaitingForDisk func() bool
@@ -232,7 +232,8 @@ type Proxy struct {
 	stats Stats
 	// hold is the distribution of the waits of all frames that the engine released.
 	hold loghist.Hist
-	// agreed is the same for the frames that were released because both guests agreed.
+	// agreed is the distribution of the waits of the frames that were released because both copies
+	// agreed.
 	agreed loghist.Hist
 	// silent is set if the newest checkpoint lies between two buffered epochs, and so is not
 	// announced to the peer.
@@ -240,9 +241,9 @@ type Proxy struct {
 	// heldForGood is set by Hold(0) at once, and lasts until the next StartPrimary. The caller may
 	// drop disk writes right afterwards, so no later frame may be compared.
 	heldForGood atomic.Bool
-	// open counts the requests that the primary's guest works on.
+	// open counts the requests that the primary works on.
 	open openRequests
-	// agreedData counts the frames with data that both guests have sent.
+	// agreedData counts the frames with data that both copies have sent.
 	agreedData atomic.Uint64
 	// missedFrom is the start of the period in which QEMU may have dropped input, by the wall
 	// clock. It is 0 if no such period is pending; see Deaf.
@@ -263,8 +264,8 @@ type Proxy struct {
 	rxMost int
 	// rxMeta describes the frames in rxBufs, and has the same length.
 	rxMeta []afpacket.Meta
-	// announceFrom is when the repeated announcements of the guest's addresses began, or 0 if none
-	// is scheduled.
+	// announceFrom is when the repeated announcements of the VM's addresses began, or 0 if none is
+	// scheduled.
 	announceFrom int64
 	// announced counts the repetitions that were sent since. It indexes announceAgain.
 	announced int
@@ -314,8 +315,8 @@ func Open(opt Options) (*Proxy, error) {
 
 // Close ends the thread. The traffic of an unprotected VM is returned to the kernel, unless
 // rewritten connections are left, which would break without the proxy. In that case, and in all
-// other roles, the kernel's filters stay as they are. The guest's output is then blocked until
-// another process takes over the data path.
+// other roles, the kernel's filters stay as they are. The VM's output is then blocked until another
+// process takes over the data path.
 func (p *Proxy) Close() error {
 	p.th.close()
 	<-p.th.done
@@ -707,7 +708,7 @@ type Stats struct {
 	Mode           string            // the path's current mode
 	ReleasedFrames uint64            // frames released to the network
 	ReleasedBytes  uint64            // their size, without the virtio-net headers
-	Agreed         uint64            // frames released because both guests sent them
+	Agreed         uint64            // frames released because both copies sent them
 	Covered        uint64            // frames released by a checkpoint
 	Alone          uint64            // frames released while the VM was unprotected
 	MadeAcks       uint64            // acknowledgements that the engine made or lowered
@@ -719,9 +720,9 @@ type Stats struct {
 	SecondaryFirst uint64            // primary: frames with data that the secondary had sent first
 	PrimaryFirst   uint64            // primary: agreed frames with data that it had sent clearly before the secondary
 	Injected       uint64            // input frames injected into the secondary
-	Replayed       uint64            // input frames given to the guest a second time
+	Replayed       uint64            // input frames given to this copy a second time
 	InputLost      uint64            // input frames that the secondary did not get
-	OutputLost     uint64            // frames of the guest dropped before the proxy handled them
+	OutputLost     uint64            // frames of the VM dropped before the proxy handled them
 	SendErrors     uint64            // socket errors, and frames dropped from a full queue
 	Refused        uint64            // frames that the kernel refused to send
 	Divergences    uint64            // divergences, each counted once
@@ -742,7 +743,7 @@ type Stats struct {
 	// Tolerated counts the uses of each rule in Options.Tolerances in this session. It is nil
 	// before the first use.
 	Tolerated []compare.ToleranceStats
-	// Addresses are the lowest IP addresses that the guest has claimed, for display.
+	// Addresses are the lowest IP addresses that the VM has claimed, for display.
 	Addresses []netip.Addr
 }
 

@@ -231,8 +231,8 @@ func (s *secondary) handleMessage(p *Proxy, kind byte, body []byte) error {
 			return err
 		}
 		if n == s.epoch && s.inCkpt {
-			// The next messages belong to the new epoch, which begins here only with the guest's
-			// RESUME.
+			// The next messages belong to the new epoch, which begins here only with the
+			// secondary's RESUME.
 			p.linkPaused = true
 		}
 	case msgCkptAbort:

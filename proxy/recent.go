@@ -2,8 +2,7 @@ package proxy
 
 import "maps"
 
-// recentLimit bounds how many addresses a guest that forges them can make the proxy keep and
-// announce.
+// recentLimit bounds how many addresses a VM that forges them can make the proxy keep and announce.
 const recentLimit = 1024
 
 // recent is a map that keeps at least the recentLimit keys that were put last, and at most twice as

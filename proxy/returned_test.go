@@ -9,8 +9,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// TestMirroredErrors: an ICMP error that clients' routers send to the primary's guest quotes to the
-// secondary's what that one has sent.
+// TestMirroredErrors: a router on the clients' side sends an ICMP error that quotes a segment of
+// the primary. The secondary gets the error with a quote of the segment that it has sent itself.
 func TestMirroredErrors(t *testing.T) {
 	const primary, secondary = 1_000_000, 5_000_000 // initial sequence numbers
 	p := bareProxy(roleSecondary)

@@ -16,12 +16,12 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// secondary is the state of a data path in roleSecondary. Its guest receives the same input as the
-// primary, but its output does not reach the network.
+// secondary is the state of a data path in roleSecondary. Its copy of the VM receives the same
+// input as the primary, but its output does not reach the network.
 type secondary struct {
-	// desc describes the guest's output to the peer, and keeps the frames for a promotion.
+	// desc describes the secondary's output to the peer, and keeps the frames for a promotion.
 	desc *compare.Describer
-	// log keeps the client data that the guest may still need.
+	// log keeps the client data that the secondary may still need.
 	log *inputlog.Log
 	// inherited holds the offsets of the connections that have survived earlier takeovers. They
 	// translate from the primary's sequence space to the client's.
@@ -30,9 +30,9 @@ type secondary struct {
 	// flooded keeps the segments that switches send to this host when the primary's has failed. It
 	// is nil if the path cannot do that.
 	flooded *flooded.Keeper
-	// fedAt is when input of the primary last arrived, or the guest resumed from a checkpoint, by
-	// the wall clock. The primary has then had all that was flooded before. Held input counts from
-	// its arrival, because it may be delivered only at the takeover.
+	// fedAt is when input of the primary last arrived, or the secondary resumed from a checkpoint,
+	// by the wall clock. The primary has then had all that was flooded before. Held input counts
+	// from its arrival, because it may be delivered only at the takeover.
 	fedAt int64
 
 	// tapFD is a duplicate of QEMU's file descriptor of the tap, or -1.
@@ -42,12 +42,13 @@ type secondary struct {
 	epoch uint64
 	// waiter is the pending call of AwaitBegin.
 	waiter beginWaiter
-	// inCkpt is set from msgCkptBegin until the guest's RESUME, or until the checkpoint is aborted.
+	// inCkpt is set from msgCkptBegin until the secondary's RESUME, or until the checkpoint is
+	// aborted.
 	inCkpt bool
-	// stopped is set if the guest has been paused since msgCkptBegin, or was paused already. Only
-	// then does a RESUME end the checkpoint.
+	// stopped is set if the secondary has been paused since msgCkptBegin, or was paused already.
+	// Only then does a RESUME end the checkpoint.
 	stopped bool
-	// standing is set while the guest is paused.
+	// standing is set while the secondary is paused.
 	standing bool
 	// resumeAt is the time of the RESUME that ended the last checkpoint, by the wall clock. Frames
 	// with an earlier timestamp come from the state that the checkpoint replaced.
@@ -56,10 +57,10 @@ type secondary struct {
 	lateUntil int64
 	// clock is the result of readWallOffset when the last checkpoint began or ended.
 	clock int64
-	// queued is the guest's output since msgCkptBegin. It is empty unless inCkpt is set.
+	// queued is the secondary's output since msgCkptBegin. It is empty unless inCkpt is set.
 	queued []*compare.Frame
 
-	// inputHeld is set while input waits: from msgCkptBegin until both the guest's RESUME and
+	// inputHeld is set while input waits: from msgCkptBegin until both the secondary's RESUME and
 	// priStopped are known.
 	inputHeld bool
 	// priStopped is the time of the primary's STOP for this checkpoint, by the primary's wall
@@ -82,8 +83,8 @@ type secondary struct {
 	// confirmAt is when the next msgLogged is due, or 0 if none is pending.
 	confirmAt int64
 
-	// quiet is set in a buffered epoch. The guest's output is kept for a promotion, but not
-	// described to the peer. The guest gets no input, because the next checkpoint includes its
+	// quiet is set in a buffered epoch. The secondary's output is kept for a promotion, but not
+	// described to the peer. The secondary gets no input, because the next checkpoint includes its
 	// effect. The primary announces that checkpoint only if the epoch after it is not buffered.
 	quiet bool
 	// nextQuiet is the value of the last msgBuffer, which applies from the next epoch on.
@@ -123,7 +124,7 @@ const clockNoise = int64(50e3)
 // maxHeldInput bounds the input that waits for the end of a checkpoint, in bytes.
 const maxHeldInput = 64 << 20
 
-// StartSecondary makes this data path the secondary. The guest's input comes from link, and its
+// StartSecondary makes this data path the secondary. This copy's input comes from link, and its
 // output is described on link. No output reaches the network until Promote. The proxy takes
 // ownership of link and s.TapFD, even on error.
 func (p *Proxy) StartSecondary(ctx context.Context, link *Link, s Session) error {
@@ -180,7 +181,7 @@ func (s *secondary) close(p *Proxy) {
 	}
 }
 
-// handleOutput drops, queues or describes a frame of the guest.
+// handleOutput drops, queues or describes a frame of the secondary.
 func (s *secondary) handleOutput(p *Proxy, f *compare.Frame) {
 	switch {
 	case f.KTime < s.resumeAt && p.nowMono < s.lateUntil:
@@ -192,7 +193,7 @@ func (s *secondary) handleOutput(p *Proxy, f *compare.Frame) {
 	}
 }
 
-// describeFrame passes a frame of the guest to the input log and to the describer.
+// describeFrame passes a frame of the secondary to the input log and to the describer.
 func (s *secondary) describeFrame(p *Proxy, f *compare.Frame) {
 	s.log.Guest(f.P.Key(true), &f.P)
 	s.desc.Secondary(p.nowMono, f)
@@ -249,7 +250,7 @@ func (s *secondary) noteLogResult(p *Proxy, logged bool) {
 	s.void = !logged
 }
 
-// A guest usually responds to a request at once, and the response acknowledges the request. So
+// A VM usually responds to a request at once, and the response acknowledges the request. So
 // msgLogged waits up to confirmDelay (ns) for the response's descriptor. A record of its own would
 // wake the primary host, which would send the client an unnecessary acknowledgement. Input of
 // confirmBytes or more is an upload. Its speed depends on the acknowledgements, so it is confirmed
@@ -283,7 +284,7 @@ func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool)
 	}
 	if s.heldBytes+len(buf) > maxHeldInput {
 		s.void = true
-		// The comparison detects the loss, because the guests' responses will differ.
+		// The comparison detects the loss, because the copies' responses will differ.
 		p.stats.InputLost++
 		return false
 	}
@@ -292,8 +293,8 @@ func (s *secondary) handleInput(p *Proxy, ktime int64, buf []byte) (logged bool)
 	return false
 }
 
-// deliverInput logs a client's frame and injects it into the guest. It reports whether the frame is
-// in the log, or needs no logging.
+// deliverInput logs a client's frame and injects it into the secondary. It reports whether the
+// frame is in the log, or needs no logging.
 func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	var pd frame.Parsed
 	frame.Parse(buf, &pd)
@@ -306,8 +307,8 @@ func (s *secondary) deliverInput(p *Proxy, buf []byte) (logged bool) {
 	return logged
 }
 
-// injectFrame rewrites buf in place into the guest's sequence space, and queues it for the tap. buf
-// must not change until tapTX is flushed.
+// injectFrame rewrites buf in place into the secondary's sequence space, and queues it for the tap.
+// buf must not change until tapTX is flushed.
 func (s *secondary) injectFrame(p *Proxy, key frame.FlowKey, pd *frame.Parsed, buf []byte) {
 	if s.quiet {
 		return
@@ -334,7 +335,7 @@ func (s *secondary) injectFrame(p *Proxy, key frame.FlowKey, pd *frame.Parsed, b
 	p.tapTX.add(nil, buf, nil)
 }
 
-// replayLog injects the logged input that the guest may lack.
+// replayLog injects the logged input that the secondary may lack.
 func (s *secondary) replayLog(p *Proxy) {
 	var pd frame.Parsed
 	s.log.Replay(p.nowMono, func(buf []byte) { s.reinjectFrame(p, &pd, buf) })
@@ -396,8 +397,8 @@ func (s *secondary) releaseInput(p *Proxy, since int64) {
 	p.tapTX.flush(p)
 }
 
-// endCheckpoint begins a new epoch. The guest has loaded a checkpoint and has resumed at the given
-// time, as a copy of the primary.
+// endCheckpoint begins a new epoch. The secondary has loaded a checkpoint and has resumed at the
+// given time, as a copy of the primary.
 func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	announced := s.inCkpt
 	if !announced {
@@ -442,7 +443,8 @@ func (s *secondary) endCheckpoint(p *Proxy, at int64) {
 	s.maybeReplay(p)
 }
 
-// maybeReplay lets input flow again once the guest's RESUME and the primary's STOP are both known.
+// maybeReplay lets input flow again once the secondary's RESUME and the primary's STOP are both
+// known.
 func (s *secondary) maybeReplay(p *Proxy) {
 	if !s.inputHeld || s.inCkpt || s.priStopped == 0 {
 		return
@@ -460,8 +462,8 @@ func (p *Proxy) SecondaryStopped(at time.Time) {
 		}
 		s.standing, s.stopped = true, true
 		if s.tapFD >= 0 && (s.inCkpt || s.quiet) {
-			// Frames in the tap's queue are rewritten for the guest's old state, so they must not
-			// reach it after the checkpoint. The log still has them.
+			// Frames in the tap's queue are rewritten for the secondary's old state, so they must
+			// not reach it after the checkpoint. The log still has them.
 			if _, err := afpacket.DrainTap(s.tapFD); err != nil {
 				p.log.Warn().Err(err).Msg("empty the tap's queue")
 			}
@@ -489,9 +491,9 @@ func (p *Proxy) SecondaryResumed(at time.Time) {
 }
 
 // Promote makes the secondary's output reach the clients. The caller must have won the ownership
-// record, and the guest must run on its own. Output that the former primary may not have released
+// record, and this copy must run on its own. Output that the former primary may not have released
 // is sent at once. From now on, connections are rewritten into the clients' sequence space. The
-// guest's addresses are announced. Soon afterwards it gets the segments that were flooded to this
+// VM's addresses are announced. Soon afterwards the VM gets the segments that were flooded to this
 // host.
 func (p *Proxy) Promote(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
@@ -514,7 +516,7 @@ func (p *Proxy) promoteSecondary() error {
 	p.drainTap()
 	s.quiet = false
 	if s.inCkpt {
-		// The checkpoint did not reach this guest, so it continues from its own state.
+		// The checkpoint did not reach this copy, so it continues from its own state.
 		s.inCkpt = false
 		for _, f := range s.queued {
 			s.describeFrame(p, f)
@@ -530,9 +532,9 @@ func (p *Proxy) promoteSecondary() error {
 		}
 		p.tapTX.flush(p)
 	}
-	// Inject again all input that the guest has not acknowledged, because the former primary may
-	// have acknowledged it to the client. This must precede desc.Promote: the log is in the former
-	// primary's sequence space, and Promote discards the offsets from there.
+	// Inject again all input that the secondary has not acknowledged, because the former primary
+	// may have acknowledged it to the client. This must precede desc.Promote: the log is in the
+	// former primary's sequence space, and Promote discards the offsets from there.
 	s.replayOwedInput(p)
 	unreleased, flows := s.desc.Promote(p.nowMono)
 	p.seqadj = seqadj.New()

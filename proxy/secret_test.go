@@ -11,7 +11,7 @@ import (
 	"colod/compare"
 )
 
-// TestLogHoldsNoPayload: the log says where the guests differ, not in what.
+// TestLogHoldsNoPayload: the log says where the copies differ, but not the bytes that differ.
 func TestLogHoldsNoPayload(t *testing.T) {
 	const secret = "id=6f1d0c5a9b"
 	var log bytes.Buffer

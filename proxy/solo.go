@@ -7,6 +7,8 @@ import (
 	"colod/proxy/seqadj"
 )
 
+// This file has the data path of an unprotected VM, and of a copy that Mute has blocked.
+
 // kernelAfter is how long (ns) the proxy keeps forwarding frames after the VM became unprotected,
 // before it returns the traffic to the kernel. The switch takes some milliseconds, and protection
 // is usually back within this time.
@@ -27,7 +29,7 @@ func (p *Proxy) Solo(ctx context.Context) error {
 				err = p.openUplinkTX()
 			}
 			if err == nil {
-				// A guest that is new on this host may send nothing by itself.
+				// A VM that is new on this host may send nothing by itself.
 				p.announceAddresses()
 			}
 			if err == nil && !p.seqadj.RewritesOutput() {
@@ -80,7 +82,7 @@ func (p *Proxy) returnToKernel() error {
 	return nil
 }
 
-// returnOutputToKernel switches the path to Pass. Each frame of the guest leaves exactly once: the
+// returnOutputToKernel switches the path to Pass. Each frame of the VM leaves exactly once: the
 // seam shows which of the captured frames the kernel has also forwarded.
 func (p *Proxy) returnOutputToKernel() error {
 	if p.tapRX == nil || p.upTX == nil {
@@ -155,8 +157,8 @@ func (p *Proxy) takeOutputFromKernel() error {
 // taken over, or has failed too.
 const orphanTime = int64(3e9)
 
-// Mute blocks the guest's output, because this host has lost the ownership record or its QEMU has
-// ended. A primary with a link keeps mirroring client frames for a while. So the other host's guest
+// Mute blocks this copy's output, because this host has lost the ownership record or its QEMU has
+// ended. A primary with a link keeps mirroring client frames for a while. So the other host's copy
 // receives the frames that are in flight during the takeover.
 func (p *Proxy) Mute(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {

@@ -29,9 +29,9 @@ import (
 
 func TestMain(m *testing.M) { netnstest.Main(m) }
 
-// pair is two data paths on one host, each with a stand-in for a VM: a real
-// network stack behind a real tap. The stand-ins run the same servers. What they
-// cannot do is copy their state, so a test arms the pair before it opens connections.
+// pair is two data paths on one host, each with a stand-in for a VM: a real network stack behind a
+// real tap. The stand-ins run the same servers. They cannot copy their state, so a test starts the
+// protection before it opens connections.
 type pair struct {
 	t            *testing.T
 	client, host *netnstest.NS
@@ -97,8 +97,8 @@ func (p *pair) addGuests(bridges ...string) {
 		t.Cleanup(func() { p.host.Do(path.Remove) })
 		p.vm[i] = netnstest.NewVM(p.host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC,
 			Addrs: []string{guestIP + "/24", guestIP6 + "/64"}})
-		// The guests would ask for the client's address when their own clocks say so, and differ in
-		// that.
+		// The copies would ask for the client's address when their own clocks say so, and their
+		// output would differ.
 		p.knows(p.guest[i], netnstest.GuestDevice, p.client.Device("eth0").Attrs().HardwareAddr, "192.0.2.1", "2001:db8::1")
 		p.open(i)
 	}
@@ -197,7 +197,7 @@ func (p *pair) links() (a, b *Link) {
 	return a, r.l
 }
 
-// serve runs the same TCP server in both guests.
+// serve runs the same TCP server in both copies.
 func (p *pair) serve(port int, handle func(side int, c net.Conn)) {
 	for i, g := range p.guest {
 		for _, ip := range []string{guestIP, "[" + guestIP6 + "]"} {
@@ -218,7 +218,7 @@ func (p *pair) serve(port int, handle func(side int, c net.Conn)) {
 	}
 }
 
-// echoDatagrams answers UDP on port 7 in both guests.
+// echoDatagrams answers UDP on port 7 in both copies.
 func (p *pair) echoDatagrams() {
 	for _, g := range p.guest {
 		pc := g.ListenPacket(guestIP + ":7")
@@ -302,7 +302,7 @@ func (c *checker) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// noDivergence fails the test when the pair has seen one.
+// noDivergence fails the test when either data path has seen a divergence.
 func (p *pair) noDivergence() {
 	p.t.Helper()
 	for i, l := range p.events {
@@ -363,7 +363,7 @@ func TestLockStep(t *testing.T) {
 	p.serve(7, echo)
 	p.serve(81, upload)
 	p.protect(0, 1)
-	alone := p.proxy[0].Stats().Alone // before the pair was armed
+	alone := p.proxy[0].Stats().Alone // before the protection began
 	for _, ip := range []string{guestIP, guestIP6} {
 		c := p.dial(ip, 7)
 		for i := range 50 {
@@ -485,9 +485,9 @@ func TestInvariant7RewrittenConnections(t *testing.T) {
 	}
 }
 
-// TestAnnouncedAgain: after a takeover, and when the other node is heard again, the guest's address
-// is announced several times, also when the kernel carries the traffic; never by a node that does
-// not speak alone.
+// TestAnnouncedAgain: after a takeover, and when the other host becomes reachable again, the VM's
+// address is announced several times, even when the kernel carries the traffic. Only a host that
+// runs the VM unprotected announces it.
 func TestAnnouncedAgain(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)
@@ -517,7 +517,7 @@ func TestAnnouncedAgain(t *testing.T) {
 	say := p.dial(guestIP, 7)
 	say.Write([]byte{1})
 	io.ReadFull(say, make([]byte, 1))
-	before := heard() // at first protection node a spoke alone
+	before := heard() // before the first protection, host a ran the VM unprotected
 	time.Sleep(300 * time.Millisecond)
 	if n := heard(); n != before {
 		t.Errorf("%d announcements by a pair in lock-step", n-before)
@@ -567,7 +567,7 @@ func TestMalformedFrames(t *testing.T) {
 	}
 	send(p.client, "eth0")
 	send(p.guest[0], netnstest.GuestDevice)
-	// What the primary's guest said alone is a divergence; a checkpoint heals it.
+	// Output that only the primary has sent is a divergence, and a checkpoint resolves it.
 	must.Come(t, "a divergence", func() bool {
 		for _, e := range p.events[0].list() {
 			if _, ok := e.(Diverged); ok {
@@ -634,8 +634,8 @@ func TestInvariant1Mute(t *testing.T) {
 	}
 }
 
-// TestInvariant3TakeoverUpload: what clients send while the roles change reaches the guest that
-// lives.
+// TestInvariant3TakeoverUpload: what clients send while the roles change reaches the surviving
+// copy.
 func TestInvariant3TakeoverUpload(t *testing.T) {
 	p := newPair(t)
 	p.serve(81, upload)
@@ -661,7 +661,7 @@ func TestInvariant3TakeoverUpload(t *testing.T) {
 		sum <- got
 	}()
 	must.Come(t, "input", func() bool { return p.proxy[0].Stats().MirroredBytes > 5<<20 })
-	// The primary's guest dies; its node lives.
+	// The primary's QEMU dies, but its host keeps running.
 	p.must(p.proxy[0].Mute(p.ctx()))
 	if r := p.proxy[0].Stats().Role; r != "orphan" {
 		t.Errorf("role %s of a node whose guest died", r)
@@ -710,7 +710,7 @@ func TestCheckpointsCloseTogether(t *testing.T) {
 	p.noDivergence()
 }
 
-// TestCloseAlone: a speaker without a peer that ends leaves its guest reachable.
+// TestCloseAlone: an unprotected VM stays reachable when its data path ends.
 func TestCloseAlone(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)

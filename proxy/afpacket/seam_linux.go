@@ -10,10 +10,10 @@ import (
 // Settle waits until every frame that any processor is currently handling has been handled
 // completely. A change of tc rules applies at once to later frames, but not to those in flight.
 // Settle takes one RCU grace period, from a few milliseconds to some tens of them, and does not
-// load the machine.
+// load the host.
 func Settle() {
 	// The global command of membarrier(2) waits for one grace period (kernel/sched/membarrier.c),
-	// and the kernel handles frames inside a read-side section. Machines with nohz_full refuse the
+	// and the kernel handles frames inside a read-side section. Hosts with nohz_full refuse the
 	// command.
 	const global = 1
 	if _, _, e := unix.Syscall(unix.SYS_MEMBARRIER, global, 0, 0); e != 0 {
@@ -34,8 +34,7 @@ func Settle() {
 //   - Open the Seam. Then open the receiving socket on the tap, or discard what it holds.
 //   - Settle, because an earlier frame may not have reached the rules yet.
 //   - Change the mode, Settle, and Poll.
-//   - Of the guest's frames in the socket, the kernel has forwarded exactly those with
-//     KTime <= Last.
+//   - Of the VM's frames in the socket, the kernel has forwarded exactly those with KTime <= Last.
 //
 // To return frames to the kernel (Steal to Pass):
 //
@@ -43,7 +42,7 @@ func Settle() {
 //   - Change the mode, Settle, read all frames from the tap's socket, Settle, and Poll.
 //   - If First is 0, the kernel has forwarded none of them, and the caller must send them all.
 //   - Otherwise read the socket again, because the first forwarded frame may have arrived since.
-//     The kernel has forwarded the guest's last frame with KTime <= First, and all after it. The
+//     The kernel has forwarded the VM's last frame with KTime <= First, and all after it. The
 //     caller must send the others.
 //
 // The caller must send nothing out of the uplink while a Seam is open, because that would count as

@@ -7,7 +7,8 @@ import (
 	"colod/internal/frame"
 )
 
-// passing is one flow whose frames are logged, and acknowledged by guest and client a little later.
+// passing is one flow whose frames are logged, and acknowledged by the secondary and to the client
+// a little later.
 type passing struct {
 	log *Log
 	key frame.FlowKey
@@ -34,8 +35,8 @@ func (x *passing) step() bool {
 	return ok
 }
 
-// BenchmarkAdd is the price of a client's frame in the log: its copy, and that it goes once guest
-// and client are done with it.
+// BenchmarkAdd measures the cost of a client's frame in the log: copying it, and freeing it once
+// the secondary and the client are done with it.
 func BenchmarkAdd(b *testing.B) {
 	for _, n := range []int{64, 1448, 60000} {
 		b.Run(fmt.Sprintf("%dB", n), func(b *testing.B) {
@@ -129,8 +130,8 @@ func BenchmarkStrangers(b *testing.B) {
 	}
 }
 
-// BenchmarkFull is the price of a frame when the log has no bytes left and the guest acknowledges
-// nothing.
+// BenchmarkFull measures the cost of a frame when the log has no bytes left and the secondary
+// acknowledges nothing.
 func BenchmarkFull(b *testing.B) {
 	l := New()
 	key, p, buf := segment(0, 1, 0)

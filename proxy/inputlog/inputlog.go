@@ -1,18 +1,18 @@
-// Package inputlog keeps client data on the secondary host until the guest there certainly has it,
-// because the primary host may acknowledge that data to the client first. It is pure: it has no I/O
-// and no clock.
+// Package inputlog keeps client data on the secondary host until the copy of the VM on that host
+// ("this copy") certainly has it, because the primary host may acknowledge that data to the client
+// first. It is pure: it has no I/O and no clock.
 //
 // Client data is acknowledged only once it is in this log, or the secondary has acknowledged it
 // itself. The client may then discard data that the secondary does not have yet. There are three
 // ways for the secondary to miss it:
 //
-//   - A checkpoint sets the guest back to the primary's state (Replay).
-//   - A queue on the way to the guest overflows (Again).
+//   - A checkpoint sets the secondary back to the primary's state (Replay).
+//   - A queue on the way to the secondary overflows (Again).
 //   - The primary fails while the data is in flight (Replay, then Again until Owed is 0).
 //
-// A connection ends here only by the guest's own segments, or by a reset that the guest is certain
-// to accept. Anyone can send a SYN, FIN or reset with a client's address, and guests accept few of
-// them (RFC 5961).
+// A connection ends here only by this copy's own segments, or by a reset that this copy is certain
+// to accept. Anyone can send a SYN, FIN or reset with a client's address, and operating systems
+// accept few of them (RFC 5961).
 package inputlog
 
 import "colod/internal/frame"
@@ -30,7 +30,7 @@ const (
 	sweep = 1024
 	// idle is how long (ns) a flow without logged bytes is remembered.
 	idle = int64(600e9)
-	// retry is how long (ns) the guest may take to acknowledge data before Again repeats it. It
+	// retry is how long (ns) this copy may take to acknowledge data before Again repeats it. It
 	// doubles with each repetition, up to retry << maxTries. TCP's own minimum is 200 ms (Linux,
 	// TCP_RTO_MIN).
 	retry    = int64(300e6)
@@ -78,7 +78,7 @@ type entry struct {
 	conn  uint32    // flow.conn when it arrived
 	asked frame.Num // flow.asked when it arrived
 	epoch uint64    // Log.epoch when it arrived
-	given int64     // when it was last given to the guest
+	given int64     // when it was last given to this copy
 	buf   []byte    // a copy of the frame
 }
 
@@ -98,22 +98,22 @@ type flow struct {
 	acked frame.Num
 	// ackedIn is the epoch of acked, which is valid only in that epoch.
 	ackedIn uint64
-	// guestAck is the highest acknowledgement of the guest on this host.
+	// guestAck is the highest acknowledgement of this copy.
 	guestAck frame.Num
 	// guestIn is the epoch of guestAck, which is valid only in that epoch, because a checkpoint may
-	// set the guest back.
+	// set this copy back.
 	guestIn uint64
 	// conn grows when a connection begins or is reset. Entries of earlier connections are not
 	// needed; see isCurrent.
 	conn uint32
-	// opened identifies the newest connection that the guest has opened: the acknowledgement of its
+	// opened identifies the newest connection that this copy has opened: the acknowledgement of its
 	// SYN+ACK, or the sequence number of its SYN.
 	opened frame.Num
-	// asked is the value that opened takes if the guest accepts the client's newest SYN.
+	// asked is the value that opened takes if this copy accepts the client's newest SYN.
 	asked frame.Num
 	// resets tracks whether the client has reset the connection.
 	resets frame.Resets
-	// tries counts the repetitions since the guest's last progress, up to maxTries.
+	// tries counts the repetitions since this copy's last progress, up to maxTries.
 	tries uint8
 	// again counts the frames repeated in the running call of Again. It is 0 between calls.
 	again int
@@ -126,7 +126,7 @@ type flow struct {
 	// synSet is set if last is a SYN whose acknowledgement is not released yet.
 	synSet bool
 	// closed is set once the client has sent its FIN. Its later acknowledgements are not kept,
-	// because the guest may have forgotten the connection.
+	// because this copy may have forgotten the connection.
 	closed bool
 }
 
@@ -224,7 +224,7 @@ func (l *Log) keepLast(f *flow, p *frame.Parsed, buf []byte) {
 	f.lastAt = len(l.lasts)
 }
 
-// Add logs a client's frame that is given to the guest now. p describes buf, which is copied. Only
+// Add logs a client's frame that is given to this copy now. p describes buf, which is copied. Only
 // TCP is logged, because nothing acknowledges a datagram. Add returns false if the frame's data is
 // not in the log, for example because the log has no room for more bytes or flows. The frame must
 // then not be acknowledged on the strength of this log.
@@ -241,7 +241,7 @@ func (l *Log) Add(now int64, key frame.FlowKey, p *frame.Parsed, buf []byte) boo
 		return true
 	}
 	// A SYN is never acknowledged on the strength of the log. Its response is released only if both
-	// guests have sent it, or a checkpoint covers it.
+	// copies have sent it, or a checkpoint covers it.
 	bytes := uint32(p.SegEnd() - p.Seq)
 	if p.Flags&frame.SYN != 0 {
 		bytes--
@@ -290,13 +290,13 @@ func (l *Log) isAckedToClient(e *entry) bool {
 	return l.promoted || e.flow.ackedIn == l.epoch && !e.end.After(e.flow.acked)
 }
 
-// isAckedByGuest reports whether the guest has acknowledged the entry since the last checkpoint.
+// isAckedByGuest reports whether this copy has acknowledged the entry since the last checkpoint.
 func (l *Log) isAckedByGuest(e *entry) bool {
 	return e.flow.guestIn == l.epoch && !e.end.After(e.flow.guestAck)
 }
 
 // isCurrent reports whether the entry belongs to the flow's newest connection. A checkpoint can
-// create a connection in the guest before the guest has answered its SYN here. Entries that arrived
+// create a connection in this copy before this copy has answered its SYN. Entries that arrived
 // until then carry the previous value of conn, and are recognized by asked.
 func (e *entry) isCurrent() bool {
 	f := e.flow
@@ -346,8 +346,8 @@ func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
 	l.trimHead()
 }
 
-// Guest takes a segment of the guest on this host. It records what the guest has acknowledged, and
-// whether it has reset the connection or opened a new one on the same ports.
+// Guest takes a segment of this copy. It records what this copy has acknowledged, and whether it
+// has reset the connection or opened a new one on the same ports.
 func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
 	f := l.findFlow(&key)
 	if f == nil || p.Kind != frame.KindTCP {
@@ -358,7 +358,7 @@ func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
 		return
 	}
 	if p.Flags&frame.SYN != 0 {
-		name := p.Ack // the client's number is the same for both guests
+		name := p.Ack // the client's number is the same for both copies
 		if p.Flags&frame.ACK == 0 {
 			name = p.Seq
 		}
@@ -397,10 +397,10 @@ func (l *Log) compactEntries() {
 	l.entries, l.head = kept, 0
 }
 
-// Checkpoint records that the guest is now a copy of the primary, and frees two kinds of entry.
-// Those that were acknowledged to the client are in the copy, because the primary has acknowledged
-// them. Those from before the previous checkpoint are either in the copy too, or were never
-// acknowledged, so that the client retransmits them.
+// Checkpoint records that the secondary is now a copy of the primary, and frees two kinds of entry.
+// Entries that were acknowledged to the client are in the copy, because the primary has
+// acknowledged them. Entries from before the previous checkpoint are either in the copy too, or
+// were never acknowledged, so that the client retransmits them.
 func (l *Log) Checkpoint(now int64) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
@@ -434,11 +434,11 @@ func (l *Log) Checkpoint(now int64) {
 // gone marks the entries that Checkpoint removes.
 var gone = &flow{}
 
-// Replay calls give for every frame that the guest has not acknowledged, the oldest first. Then it
+// Replay calls give for every frame that this copy has not acknowledged, the oldest first. Then it
 // calls give for each flow's newest frame without payload, which is replayed only once. Connections
 // that the client has reset are skipped.
 //
-// A frame without payload from before the previous checkpoint is skipped too, because the guest
+// A frame without payload from before the previous checkpoint is skipped too, because this copy
 // already has it. Its connection may be over, and a SYN would open a new one. give may change buf
 // permanently, but must not keep it.
 func (l *Log) Replay(now int64, give func(buf []byte)) {
@@ -466,7 +466,7 @@ func (l *Log) Replay(now int64, give func(buf []byte)) {
 // moment, so from now on all of it counts as acknowledged to the clients.
 func (l *Log) Promoted() { l.promoted = true }
 
-// Again calls give for the frames that were acknowledged to the client, but that the guest has not
+// Again calls give for the frames that were acknowledged to the client, but that this copy has not
 // acknowledged in time. The client will never retransmit them. Call it from a slow, regular timer.
 func (l *Log) Again(now int64, give func(buf []byte)) {
 	flows := 0 // those with again > 0
@@ -492,7 +492,7 @@ func (l *Log) Again(now int64, give func(buf []byte)) {
 	}
 }
 
-// Owed returns the number of frames that were acknowledged to the client, but not by the guest.
+// Owed returns the number of frames that were acknowledged to the client, but not by this copy.
 func (l *Log) Owed() (n int) {
 	for i := l.head; i < len(l.entries); i++ {
 		if e := &l.entries[i]; l.isAckedToClient(e) && l.isNeeded(e) {

@@ -14,12 +14,12 @@ func segment(seq uint32, n int, flags uint8) (frame.FlowKey, *frame.Parsed, []by
 	return key, p, bytes.Repeat([]byte{byte(seq)}, 64+n)
 }
 
-// acked has the guest acknowledge what is before ack.
+// acked lets this copy acknowledge the bytes before ack.
 func acked(l *Log, key frame.FlowKey, ack frame.Num) {
 	l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.ACK, Ack: ack})
 }
 
-// opens has the guest answer the SYN with the number seq.
+// opens lets this copy answer the SYN that has the number seq.
 func opens(l *Log, key frame.FlowKey, seq frame.Num) {
 	l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.SYN | frame.ACK, Seq: 4711, Ack: seq + 1})
 }
@@ -29,8 +29,8 @@ func replayed(l *Log) (first []byte) {
 	return first
 }
 
-// TestInvariant3InputLog: what the client was told to have arrived is kept until the guest has it,
-// and given again.
+// TestInvariant3InputLog: data that was acknowledged to the client is kept until this copy has it,
+// and is given to this copy again.
 func TestInvariant3InputLog(t *testing.T) {
 	l := New()
 	var key frame.FlowKey
@@ -46,13 +46,13 @@ func TestInvariant3InputLog(t *testing.T) {
 		}
 	}
 	want("at first", 100, 110, 120, 130, 140)
-	acked(l, key, 120) // the guest has two; the client has not been told
+	acked(l, key, 120) // this copy has two frames; the client has no acknowledgement
 	want("after the guest's acknowledgement", 120, 130, 140)
-	l.Released(2, key, 140) // told ahead of the guest
+	l.Released(2, key, 140) // acknowledged to the client before this copy has it
 	want("after the client was told", 120, 130, 140)
 	acked(l, key, 130)
 	want("after progress of the guest", 130, 140)
-	l.Checkpoint(2) // the guest is a copy of the primary's, which had acknowledged what the client was told
+	l.Checkpoint(2) // the secondary is a copy of the primary, which had acknowledged what the client was told
 	want("after a checkpoint", 140)
 	l.Released(3, key, 150)
 	want("told of the rest", 140)
@@ -63,8 +63,8 @@ func TestInvariant3InputLog(t *testing.T) {
 	}
 }
 
-// TestGuestSetBack: what a client was not told of before a checkpoint is given again after it,
-// although the guest had acknowledged it before.
+// TestGuestSetBack: data that was not acknowledged to the client before a checkpoint is given again
+// after it, although this copy had acknowledged the data before.
 func TestGuestSetBack(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)
@@ -76,8 +76,7 @@ func TestGuestSetBack(t *testing.T) {
 	}
 }
 
-// TestAgain: what only the log has is given again and again, slower and slower, until the guest has
-// it.
+// TestAgain: data that only the log has is repeated at growing intervals, until this copy has it.
 func TestAgain(t *testing.T) {
 	l := New()
 	var key frame.FlowKey
@@ -159,9 +158,9 @@ func TestPortsAfterReset(t *testing.T) {
 	}
 }
 
-// TestForeign: what a guest does not take ends nothing: the bytes that clients were told of stay in
-// the log until the guest has them, also while more of the client is on its way, and over a
-// checkpoint and a takeover.
+// TestForeign: a segment that the VM does not accept ends no connection. The bytes that were
+// acknowledged to clients stay in the log until this copy has them, even while more of the client's
+// data is in flight, and across a checkpoint and a takeover.
 func TestForeign(t *testing.T) {
 	for name, seqs := range map[uint8][]uint32{
 		frame.SYN:             {0xdeadbeef, 99, 100, 109, 110, 119, 120, 1 << 31},
@@ -201,8 +200,8 @@ func TestForeign(t *testing.T) {
 	}
 }
 
-// TestPortsAgain: a client may use its ports for another connection at once, and the guest decides
-// whether it does. Both connections count in numbers of their own.
+// TestPortsAgain: a client may use its ports for another connection at once, and the VM decides
+// whether it does. Both connections have their own sequence numbers.
 func TestPortsAgain(t *testing.T) {
 	for _, next := range []uint32{5000, 1 << 31, 0xfffffff0, 90} {
 		l := New()
@@ -235,8 +234,8 @@ func TestPortsAgain(t *testing.T) {
 	}
 }
 
-// TestCoveredAnswer: a checkpoint may bring a connection on known ports of which the guest here has
-// said nothing.
+// TestCoveredAnswer: a checkpoint may bring a connection on known ports for which this copy has
+// sent nothing.
 func TestCoveredAnswer(t *testing.T) {
 	for _, next := range []uint32{5000, 1 << 31, 0xfffffff0, 50} {
 		l := New()
@@ -259,9 +258,9 @@ func TestCoveredAnswer(t *testing.T) {
 	}
 }
 
-// TestBytesBeforeAnswer: a checkpoint can bring a connection whose answer the guest here never
-// sent. If it sends that only after the loss of the primary, the client's first bytes are still
-// owed to it.
+// TestBytesBeforeAnswer: a checkpoint can bring a connection whose response this copy never sent.
+// If this copy sends that response only after the loss of the primary, the client's first bytes are
+// still owed to it.
 func TestBytesBeforeAnswer(t *testing.T) {
 	l := New()
 	key, p, b := segment(500, 0, frame.SYN)
@@ -317,7 +316,7 @@ func TestOldSYN(t *testing.T) {
 	key, p, b := segment(500, 0, frame.SYN)
 	l.Add(0, key, p, b)
 	l.Checkpoint(1)
-	l.Checkpoint(2) // the guest's frames were not given here meanwhile: nobody compared
+	l.Checkpoint(2) // this copy's frames were not given to the log meanwhile, because nothing was compared
 	if got := replayed(l); len(got) > 0 {
 		t.Errorf("replay %v, want nothing", got)
 	}
@@ -386,8 +385,8 @@ func strange(i int) (frame.FlowKey, *frame.Parsed, []byte) {
 	return key, p, b
 }
 
-// TestManyFlows: SYNs that no guest answers fill the table and no more. They take no room from
-// anybody, and the connections that were there keep their bytes.
+// TestManyFlows: SYNs that the VM does not answer fill the table and no more. They take no room
+// from other flows, and the connections that were there keep their bytes.
 func TestManyFlows(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)

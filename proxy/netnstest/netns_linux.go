@@ -1,6 +1,6 @@
 // Package netnstest gives tests and benchmarks network namespaces of their own on a real kernel:
-// hosts that are joined by veth pairs and bridges, a stand-in for a virtual machine behind a tap,
-// and commands and functions that run inside.
+// hosts that are joined by veth pairs and bridges, a stand-in for a VM behind a tap, and commands
+// and functions that run inside.
 //
 // Everything is named colodtest-<pid>-<n>-<name>, is taken away when the test ends however it ends,
 // and what is left over is an error of the test. What a killed test process left is taken away by

@@ -14,9 +14,9 @@ import (
 	"colod/proxy/afpacket"
 )
 
-// VM stands in for a virtual machine: it reads and writes a tap of a host as QEMU does, with the
-// virtio-net header and every offload, and its "guest" is the network stack of a namespace of its
-// own, behind device eth0. TCP with 64 KiB segments and partial checksums is therefore real.
+// VM stands in for a copy of a VM. It reads and writes a tap of a host as QEMU does, with the
+// virtio-net header and every offload. Its operating system is the network stack of a namespace of
+// its own, behind device eth0. TCP with 64 KiB segments and partial checksums is therefore real.
 type VM struct {
 	host, guest *os.File
 	tags        []uint32
@@ -28,24 +28,24 @@ type VM struct {
 	ToHost, ToGuest atomic.Uint64
 }
 
-// GuestDevice is the name of the stand-in guest's network device.
+// GuestDevice is the name of the network device inside the stand-in.
 const GuestDevice = "eth0"
 
 // VMConfig describes a stand-in.
 type VMConfig struct {
 	Tap string // the host's tap; made if it does not exist
-	MAC string // hardware address of the guest
-	// Device is the guest's network device: GuestDevice, or another one for a further network card.
+	MAC string // hardware address of the VM
+	// Device is the VM's network device: GuestDevice, or another device for a further network card.
 	Device string
-	Addrs  []string // addresses of the guest, CIDR
+	Addrs  []string // addresses of the VM, CIDR
 	// Tags are VLAN tags (tag protocol identifier << 16 | tag control information), outermost
-	// first, which every frame of the guest carries on the host's side: a guest that tags its
-	// frames itself. The guest's MTU is lowered for them.
+	// first, which every frame of the VM carries on the host's side, as if the VM tagged its frames
+	// itself. The VM's MTU is lowered for them.
 	Tags []uint32
 }
 
-// NewVM attaches a stand-in to a tap of host; its guest lives in the namespace guest. It is
-// detached when the test ends.
+// NewVM attaches a stand-in to a tap of host; its network stack is that of the namespace vm. The
+// stand-in is detached when the test ends.
 func NewVM(host, guest *NS, c VMConfig) *VM {
 	host.t.Helper()
 	device := cmp.Or(c.Device, GuestDevice)
@@ -97,8 +97,7 @@ func (v *VM) tag(buf []byte, n int) (int, bool) {
 	return n, true
 }
 
-// untag takes the VM's tags out of a frame; a frame which does not carry them is not for this
-// guest.
+// untag takes the VM's tags out of a frame; a frame which does not carry them is not for this VM.
 func (v *VM) untag(buf []byte, n int) (int, bool) {
 	const at = afpacket.VnetLen + 12
 	for _, tag := range v.tags {

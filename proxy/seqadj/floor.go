@@ -4,8 +4,8 @@ import "colod/internal/frame"
 
 // A client drops a segment whose timestamp is older than one that it has seen (PAWS, RFC 7323
 // section 5). After a takeover, that would hit the frames that the secondary has kept, because the
-// former primary's last acknowledgement is often newer. The client would then wait for the guest's
-// retransmission timer. So the guest's timestamps are raised to a floor until its clock passes it.
+// former primary's last acknowledgement is often newer. The client would then wait for the VM's
+// retransmission timer. So the VM's timestamps are raised to a floor until its clock passes it.
 
 const (
 	// floorTime is how long (ns) a floor is kept that no segment has needed.
@@ -16,7 +16,7 @@ const (
 	slowestTick = int64(1e9)
 )
 
-// floor is the lowest timestamp that one connection may send. It concerns only the guest's output.
+// floor is the lowest timestamp that one connection may send. It concerns only the VM's output.
 type floor struct {
 	ts    uint32 // in the client's space
 	until int64  // when it is forgotten
@@ -28,7 +28,7 @@ func (t *Table) applyFloor(now int64, key frame.FlowKey, p *frame.Parsed, ts uin
 	if !ok {
 		return ts
 	}
-	// A SYN begins the connection's timestamps, and the guest may check their echo.
+	// A SYN begins the connection's timestamps, and the VM may check their echo.
 	if p.Flags&frame.SYN != 0 || int32(ts-f.ts) >= 0 {
 		delete(t.floors, key)
 		return ts

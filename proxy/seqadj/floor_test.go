@@ -10,8 +10,9 @@ import (
 )
 
 // takeOver gives a describer one response with the timestamp 1000, in a connection that is older
-// than the checkpoint. The guest's clock ticks every tick ns. The client then echoes a timestamp.
-// It returns the table after a takeover, and the timestamps of the frames that the takeover sends.
+// than the checkpoint. The VM's clock ticks every tick ns. The client then echoes a timestamp.
+// takeOver returns the table after a takeover, and the timestamps of the frames that the takeover
+// sends.
 func takeOver(t *testing.T, tick int64, echo, inheritedOff uint32) (table *Table, sent []uint32) {
 	t.Helper()
 	const answered, promoted = int64(10e9), int64(10.25e9)
@@ -63,8 +64,8 @@ func TestKeptFramesPassPAWS(t *testing.T) {
 	}
 }
 
-// TestClockPassesFloor: whatever the rate of the guest's clock, it never falls below the timestamps
-// of the takeover, and an idle connection needs no rewriting in the end. That also holds if the
+// TestClockPassesFloor: whatever the rate of the VM's clock, it never falls below the timestamps of
+// the takeover, and an idle connection needs no rewriting in the end. That also holds if the
 // describer has seen a faster clock, such as that of another machine behind a router VM.
 func TestClockPassesFloor(t *testing.T) {
 	for _, tick := range []int64{1e6, 10e6, 15e6, 100e6, 500e6, 1e9} {
@@ -86,7 +87,7 @@ func TestClockPassesFloor(t *testing.T) {
 	}
 }
 
-// TestSYNHasNoFloor: the guest gets back the timestamp that it has sent in its SYN.
+// TestSYNHasNoFloor: the VM gets back the timestamp that it has sent in its SYN.
 func TestSYNHasNoFloor(t *testing.T) {
 	for _, off := range []uint32{0, 5000} {
 		table := New()

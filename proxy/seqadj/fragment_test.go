@@ -10,7 +10,7 @@ import (
 )
 
 // TestFragmentsAreRewritten: a router may cut a client's segment into fragments. Put together, they
-// are the segment that the guest would have got whole.
+// are the segment that the VM would have got whole.
 func TestFragmentsAreRewritten(t *testing.T) {
 	payload := make([]byte, 1200)
 	for i := range payload {

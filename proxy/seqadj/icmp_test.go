@@ -29,7 +29,7 @@ func TestErrorsAreRewritten(t *testing.T) {
 			typ, code = 2, 0 // packet too big
 		}
 		for _, fromGuest := range []bool{true, false} {
-			// What the client's side of the path sees, and what the guest's side sees, of the same
+			// What the client's side of the path sees, and what the VM's side sees, of the same
 			// segment.
 			outside := frametest.TCP{Src: g, Dst: cl, Seq: 5_000_000, Ack: 70, Flags: frame.ACK, Options: frametest.TS(1000, 7)}
 			inside := outside
@@ -56,12 +56,12 @@ func TestErrorsAreRewritten(t *testing.T) {
 			frame.Parse(inside.Bytes(), &p)
 			tb.Add(1, compare.Adjusted{Key: p.Key(fromGuest), SeqOff: seqOff, TSOff: tsOff})
 			var got, want []byte
-			if fromGuest { // a router complains to the guest
+			if fromGuest { // a router sends an error to the VM
 				b, p := about(outside, router, guest)
 				tb.In(2, b, p)
 				got = b
 				want, _ = about(inside, router, guest)
-			} else { // the guest complains to the client
+			} else { // the VM sends an error to the client
 				b, p := about(inside, guest, client)
 				tb.Out(2, b, p, p.Len())
 				got = b

@@ -8,8 +8,8 @@ import (
 	"colod/internal/frame/frametest"
 )
 
-// rewritten is a table with one connection whose guest expects the client's byte number 1000 next,
-// and what lets either side of it speak at a time.
+// rewritten returns a table with one connection, in which the VM expects the client's byte number
+// 1000 next. It also returns a function that lets either side send a segment at a given time.
 func rewritten() (tb *Table, say func(now int64, fromGuest bool, s frametest.TCP)) {
 	tb = New()
 	client, guest := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.2:80")
@@ -40,7 +40,7 @@ func TestResetThatIsNotTaken(t *testing.T) {
 		tb, say := rewritten()
 		reset := frametest.TCP{Seq: 0xdeadbeef, Flags: frame.RST}
 		if !fromGuest {
-			reset.Seq = 1001 // in the window, and not what the guest expects
+			reset.Seq = 1001 // in the window, but not the number that the VM expects
 		}
 		say(2, fromGuest, reset)
 		say(3, true, frametest.TCP{Seq: 4_000_000, Ack: 1000, Flags: frame.ACK})
@@ -68,7 +68,7 @@ func TestResetThatIsTaken(t *testing.T) {
 	}
 }
 
-// TestForeignFIN: a FIN that the guest does not take closes nothing.
+// TestForeignFIN: a FIN that the VM does not accept closes nothing.
 func TestForeignFIN(t *testing.T) {
 	tb, say := rewritten()
 	say(2, false, frametest.TCP{Seq: 0xdeadbeef, Ack: 5_000_000, Flags: frame.FIN | frame.ACK})
@@ -79,8 +79,8 @@ func TestForeignFIN(t *testing.T) {
 	}
 }
 
-// TestForeignSYN: a connection is rewritten until the guest has another one on its ports, whatever
-// SYN comes and although a reset, which the guest did not take, seemed to have ended it.
+// TestForeignSYN: a connection is rewritten until the VM has another connection on its ports,
+// whatever SYN comes and although a reset, which the VM did not accept, seemed to have ended it.
 func TestForeignSYN(t *testing.T) {
 	tb, say := rewritten()
 	say(2, false, frametest.TCP{Seq: 1000, Ack: 5_000_000, Flags: frame.ACK, Payload: make([]byte, 100)})

@@ -22,8 +22,8 @@ const (
 var ErrSaved = errors.New("not a saved table of rewritten connections")
 
 // Save returns the table in the form that Load reads. The table need not be saved after each frame.
-// What a frame changes only keeps timestamps from going back, and the guest's clock does that too.
-// For the same reason, the floors of connections without offsets are left out.
+// What a frame changes only keeps timestamps from going back, and the VM's clock does that too. For
+// the same reason, the floors of connections without offsets are left out.
 func (t *Table) Save() []byte {
 	be := binary.BigEndian
 	b := make([]byte, 0, 20+len(t.flows)*entryLen)

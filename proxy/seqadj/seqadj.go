@@ -12,8 +12,8 @@ const (
 	// idleTime is how long (ns) an open connection may be idle before it is forgotten, which breaks
 	// it. A limit is needed, because a connection can end without a segment, as at a reboot.
 	idleTime = int64(30 * 24 * 3600e9)
-	// halfClosedTime is the same for a connection that the guest has closed and the client has not.
-	// Guests abandon such a connection without a segment.
+	// halfClosedTime replaces idleTime for a connection that the VM has closed and the client has
+	// not. Operating systems abandon such a connection without a segment.
 	halfClosedTime = int64(24 * 3600e9)
 	// finishTime is how long (ns) a connection that both ends have closed must be idle before Gone
 	// reports it.
@@ -29,7 +29,7 @@ const (
 )
 
 // Table rewrites the connections that have survived a takeover. A client uses the sequence space of
-// the guest that opened the connection, and the promoted guest has a different one. The offset
+// the copy that opened the connection, and the promoted secondary has a different space. The offset
 // lasts as long as the connection.
 type Table struct {
 	flows  map[frame.FlowKey]*flow // the rewritten connections
@@ -39,28 +39,28 @@ type Table struct {
 
 // flow is the state of one rewritten connection.
 type flow struct {
-	// seqOff is added to the guest's sequence numbers to get those that the client expects.
+	// seqOff is added to the VM's sequence numbers to get those that the client expects.
 	seqOff uint32
 	// tsOff is the same for timestamps.
 	tsOff uint32
 
 	// touched is when the connection last had a frame, or was added.
 	touched int64
-	// finOut is set if the guest has sent a FIN, so that finSeq is valid.
+	// finOut is set if the VM has sent a FIN, so that finSeq is valid.
 	finOut bool
 	// finIn is set if the client has sent a FIN, so that finPeer is valid.
 	finIn bool
-	// finSeq is the sequence number after the guest's FIN, in the guest's space.
+	// finSeq is the sequence number after the VM's FIN, in the VM's space.
 	finSeq frame.Num
 	// finPeer is the sequence number after the client's FIN.
 	finPeer frame.Num
-	// ackOut is set if the guest has acknowledged the client's FIN.
+	// ackOut is set if the VM has acknowledged the client's FIN.
 	ackOut bool
-	// ackIn is set if the client has acknowledged the guest's FIN.
+	// ackIn is set if the client has acknowledged the VM's FIN.
 	ackIn bool
 	// resets tracks whether the client has reset the connection.
 	resets frame.Resets
-	// guestReset is set if the guest's newest segment is a reset.
+	// guestReset is set if the VM's newest segment is a reset.
 	guestReset bool
 	// ended is set if the connection was already closed when it was added.
 	ended bool
@@ -78,7 +78,7 @@ func New() *Table {
 // Len returns the number of rewritten connections. While there are any, all input must pass In.
 func (t *Table) Len() int { return len(t.flows) }
 
-// RewritesOutput reports whether the guest's output must pass Out.
+// RewritesOutput reports whether the VM's output must pass Out.
 func (t *Table) RewritesOutput() bool { return len(t.flows) > 0 || len(t.floors) > 0 }
 
 // Each calls f for every connection, in any order. Gone later reports the closed ones again.
@@ -107,8 +107,8 @@ func (t *Table) Add(now int64, f compare.Adjusted) {
 	if f.HasTS {
 		t.floors[f.Key] = floor{f.LastTS + e.tsOff, now + floorTime}
 	}
-	// Offsets add up over takeovers: from this guest's space to the former primary's, and from
-	// there to the client's.
+	// Offsets add up over takeovers: from this copy's space to the former primary's, and from there
+	// to the client's.
 	e.seqOff += f.SeqOff
 	e.tsOff += f.TSOff
 	if e.seqOff == 0 && e.tsOff == 0 {
@@ -126,7 +126,7 @@ func (t *Table) forgetFlow(key frame.FlowKey) {
 	t.gone = append(t.gone, key)
 }
 
-// Out rewrites a frame of the guest, or only its headers, for the client. buf begins with the
+// Out rewrites a frame of the VM, or only its headers, for the client. buf begins with the
 // virtio-net header, and p describes it. n is the length of the frame's payload.
 func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	if p.Kind != frame.KindTCP {
@@ -150,7 +150,7 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 	ed.Rewrite(buf, p)
 }
 
-// noteOutput updates the connection's state from a segment of the guest with n bytes of payload.
+// noteOutput updates the connection's state from a segment of the VM with n bytes of payload.
 func (e *flow) noteOutput(now int64, p *frame.Parsed, n int) {
 	e.touched = now
 	if p.Flags&frame.FIN != 0 {
@@ -159,14 +159,13 @@ func (e *flow) noteOutput(now int64, p *frame.Parsed, n int) {
 	e.guestReset = p.Flags&frame.RST != 0
 	if p.Flags&frame.ACK != 0 && !e.guestReset {
 		e.resets.Acked(p.Ack)
-		// Nothing follows a FIN, so any other number means that the guest has not accepted that
-		// FIN.
+		// Nothing follows a FIN, so any other number means that the VM has not accepted that FIN.
 		e.ackOut = e.ackOut || e.finIn && p.Ack == e.finPeer
 	}
 	e.updateClosed(now)
 }
 
-// In rewrites a client's frame for the guest.
+// In rewrites a client's frame for the VM.
 func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 	switch p.Kind {
 	case frame.KindTCP:
@@ -184,7 +183,7 @@ func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 	}
 	e.touched = now
 	if p.Flags&frame.SYN != 0 && p.Flags&frame.ACK == 0 {
-		// Anyone can send a SYN. The guest's response shows whether it keeps the old connection or
+		// Anyone can send a SYN. The VM's response shows whether it keeps the old connection or
 		// opens a new one.
 		return
 	}
@@ -232,13 +231,14 @@ func (t *Table) rewriteQuoted(buf []byte, p *frame.Parsed, toGuest bool) {
 	}
 }
 
-// ToGuest returns the edit that translates a client's frame into the space of a guest that is
-// seqOff and tsOff behind the client's numbers.
+// ToGuest returns the edit that translates a client's frame into the space of a copy that is seqOff
+// and tsOff behind the client's numbers.
 func ToGuest(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{AckAdd: -seqOff, SACKAdd: -seqOff, TSEcrAdd: -tsOff}
 }
 
-// ReturnedToGuest is the same for a segment of that guest that is quoted in an ICMP error.
+// ReturnedToGuest returns the edit that translates a segment of the VM, quoted in an ICMP error,
+// into the space of a copy that is seqOff and tsOff behind the client's numbers.
 func ReturnedToGuest(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{SeqAdd: -seqOff, TSValAdd: -tsOff}
 }

@@ -12,7 +12,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// tcpFrame builds a frame with complete checksums, as a guest without offloads sends it.
+// tcpFrame builds a frame with complete checksums, as a VM without offloads sends it.
 func tcpFrame(t *testing.T, fromGuest bool, tcp layers.TCP, payload []byte) ([]byte, *frame.Parsed) {
 	t.Helper()
 	guest, client := net.IPv4(192, 0, 2, 10), net.IPv4(192, 0, 2, 1)
@@ -112,7 +112,7 @@ func TestForgetsClosedConnections(t *testing.T) {
 	key := p.Key(true)
 	f.Add(0, compare.Adjusted{Key: key, SeqOff: 7})
 	b, p := tcpFrame(t, true, layers.TCP{Seq: 10, Ack: 50, FIN: true}, []byte("x"))
-	f.Out(1, b, p, 1) // ends at 12 for the guest, 19 for the client
+	f.Out(1, b, p, 1) // ends at 12 for the VM, 19 for the client
 	b, p = tcpFrame(t, false, layers.TCP{Seq: 50, Ack: 19, FIN: true}, nil)
 	f.In(2, b, p)
 	if f.flows[key].closedAt != 0 {

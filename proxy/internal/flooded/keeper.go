@@ -146,7 +146,8 @@ func (k *Keeper) readFrame(p *port) bool {
 	return true
 }
 
-// SetAddresses names the VM's further MAC addresses. If they are too many, the last ones count.
+// SetAddresses names the VM's further MAC addresses. If they are too many, the last addresses
+// count.
 func (k *Keeper) SetAddresses(more [][6]byte) {
 	macs := [][6]byte{k.opt.Card}
 	for _, mac := range slices.Backward(more) {

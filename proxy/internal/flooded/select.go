@@ -11,11 +11,12 @@ import (
 // bonds (1.5 s) and a slow witness. TCP allows for delays of two minutes (RFC 9293 section 3.4.2).
 const maxAge = int64(5 * time.Second)
 
-// selectSegments returns those of all that a client may be waiting for, in their order.
+// selectSegments returns the segments in all that a client may be waiting for, in their order.
 //
 // A switch also floods while the primary lives, for example after it has forgotten a quiet VM. So
-// only segments that have arrived after since count. An earlier one could do harm: a SYN confuses
-// the host's connection tracking, and with SYN cookies, old data opens its connection again.
+// only segments that have arrived after since count. An earlier segment could do harm: a SYN
+// confuses the host's connection tracking, and with SYN cookies, old data opens its connection
+// again.
 func selectSegments(all []segment, since, now int64) (wanted []segment) {
 	// Each port has its own copies, because the bridge may accept those of only one.
 	type flow struct {
