@@ -19,7 +19,7 @@ import (
 	"colod/proxy/netnstest"
 )
 
-// adopt opens the path on the tap of a guest that runs on the bridge.
+// adopt opens the path on the tap of a VM that runs on the bridge.
 func (s *site) adopt(t testing.TB) (p *netfilter.Path) {
 	t.Helper()
 	s.config.Running, s.config.FromBridge = true, true
@@ -66,8 +66,8 @@ func TestMTUFollowsBridge(t *testing.T) {
 	}
 }
 
-// TestAdoptedPortKeepsBridgesMTU: the bridge has the small MTU of a guest's tap before, in and
-// after the path.
+// TestAdoptedPortKeepsBridgesMTU: the bridge has the small MTU of a VM's tap before, while and
+// after the path exists.
 func TestAdoptedPortKeepsBridgesMTU(t *testing.T) {
 	s := newSite(t)
 	s.host.MTU("port0", 9000)
@@ -90,7 +90,7 @@ func TestAdoptedPortKeepsBridgesMTU(t *testing.T) {
 	check("handed over")
 }
 
-// onBridge is a site whose guest runs on the bridge, by a tap of its own.
+// onBridge returns a site whose VM runs on the bridge, by a tap of its own.
 func onBridge(t testing.TB) *site {
 	t.Helper()
 	s := newSite(t)
@@ -122,8 +122,8 @@ func portOf(t testing.TB, s *site, dev string) string {
 	return portState.ReplaceAllString(port, "")
 }
 
-// TestPortSettingsMove: what an administrator has set for the guest's port holds in the path, and
-// on the bridge again.
+// TestPortSettingsMove: what an administrator has set for the VM's port holds in the path, and on
+// the bridge again.
 func TestPortSettingsMove(t *testing.T) {
 	s := onBridge(t)
 	plain := portOf(t, s, "vm0")
@@ -173,7 +173,7 @@ func TestPortSettingsMove(t *testing.T) {
 	}
 }
 
-// TestIsolatedGuestStaysIsolated: a neighbour that may not reach the guest cannot, in the path and
+// TestIsolatedGuestStaysIsolated: a neighbour that may not reach the VM cannot, in the path and
 // after it.
 func TestIsolatedGuestStaysIsolated(t *testing.T) {
 	s := onBridge(t)
@@ -208,7 +208,7 @@ func TestIsolatedGuestStaysIsolated(t *testing.T) {
 	check("handed over")
 }
 
-// TestConfiguredIsolation: the guest's port is isolated when the configuration says so.
+// TestConfiguredIsolation: the VM's port is isolated when the configuration says so.
 func TestConfiguredIsolation(t *testing.T) {
 	s := newSite(t)
 	s.config.Isolated = true
@@ -276,8 +276,8 @@ func talk(t testing.TB, ends [2]net.Conn) (silence func() time.Duration) {
 	return func() time.Duration { close(stop); return <-done }
 }
 
-// TestJoinAndBack: a tap that waits on the bridge leaves it when the guest is not handed over after
-// all; a hand-over goes on where an earlier one has failed.
+// TestJoinAndBack: a tap that waits on the bridge leaves it when the VM is not handed over after
+// all; a hand-over continues where an earlier hand-over has failed.
 func TestJoinAndBack(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -315,8 +315,8 @@ func TestJoinAndBack(t *testing.T) {
 	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
 }
 
-// TestPortStaysForNextPath: the guest comes into the path by another tap, and out again, without a
-// new port that would have to wait.
+// TestPortStaysForNextPath: the VM comes into the path by another tap, and out again, without a new
+// port that would have to wait.
 func TestPortStaysForNextPath(t *testing.T) {
 	s := newSite(t)
 	before := snapshot(t, s)
@@ -369,8 +369,7 @@ func vlansOf(t testing.TB, s *site, dev string) string {
 	return strings.Join(strings.Fields(s.run(t, "bridge", "vlan", "show", "dev", dev)), " ")
 }
 
-// TestConfiguredVLAN: the guest is in the VLAN that its configuration names, also after the
-// hand-over.
+// TestConfiguredVLAN: the VM is in the VLAN that its configuration names, also after the hand-over.
 func TestConfiguredVLAN(t *testing.T) {
 	s := newSite(t)
 	s.config.VLANs = []netfilter.VLAN{{First: 100, Last: 100, Untagged: true}, {First: 200, Last: 210}}
@@ -390,8 +389,8 @@ func TestConfiguredVLAN(t *testing.T) {
 	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
 }
 
-// TestAdoptedGuestStaysInItsVLAN: without a word of VLANs in the configuration the guest keeps
-// those of its tap.
+// TestAdoptedGuestStaysInItsVLAN: if the configuration names no VLANs, the VM keeps the VLANs of
+// its tap.
 func TestAdoptedGuestStaysInItsVLAN(t *testing.T) {
 	runWithAndWithoutVLANs(t, testAdoptedGuestStaysInItsVLAN)
 }

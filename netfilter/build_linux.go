@@ -163,8 +163,8 @@ func (p *Path) configure(port netlink.Link) error {
 	return nil
 }
 
-// openPort waits until the bridge carries frames by the uplink's port, which drops them meanwhile:
-// until then the guest has the tap's own.
+// openPort waits until the bridge forwards frames through the uplink's port. That port drops the
+// frames meanwhile, and the VM uses the tap's own port until then.
 func (p *Path) openPort(br, port, uplink netlink.Link) error {
 	h := hook{device: p.cfg.Uplink, index: uint32(uplink.Attrs().Index)}
 	if _, err := p.rules.clsact(h); err != nil {
@@ -228,8 +228,8 @@ func (p *Path) halfMade(link netlink.Link) bool {
 	return announced && link.Type() == kind && a.Alias == "" && a.RawFlags&unix.IFF_UP == 0
 }
 
-// ownVeth returns a device of the path's veth pair, or nil if there is none of that name. One of
-// somebody else is refused.
+// ownVeth returns a device of the path's veth pair, or nil if there is none of that name. A device
+// of another owner is refused.
 func (p *Path) ownVeth(name string) (netlink.Link, error) {
 	link, err := p.links.find(name)
 	if link == nil || err != nil {
@@ -249,8 +249,8 @@ func (p *Path) ownVeth(name string) (netlink.Link, error) {
 	return nil, e
 }
 
-// makeUplink makes the veth pair and the bridge's port, both down and without a host that speaks on
-// them.
+// makeUplink makes the veth pair and the bridge's port, both down and set up so that the host sends
+// nothing on them.
 func (p *Path) makeUplink(br netlink.Link, portMTU int) (uplink, port netlink.Link, err error) {
 	c := &p.cfg
 	if _, err := p.links.delete(c.Uplink, c.Owner); err != nil {

@@ -14,9 +14,9 @@ import (
 // carrier.
 var ErrNoCarrier = errors.New("no carrier to the clients")
 
-// Carrier says why no client can reach a guest on the bridge of that name, in the calling thread's
-// network namespace. It is nil if one can, and for a bridge without a way out of the host, which
-// has no carrier to lose.
+// Carrier says why no client can reach a VM on the bridge of that name, in the calling thread's
+// network namespace. It returns nil if a client can, and for a bridge without a way out of the
+// host, which has no carrier to lose.
 func Carrier(bridge string) error {
 	l, err := openLinks()
 	if err != nil {
@@ -30,8 +30,8 @@ func Carrier(bridge string) error {
 	return l.carrier(br)
 }
 
-// Carrier says why no client can reach the guest by this path; nil if one can, as far as this host
-// knows.
+// Carrier says why no client can reach the VM by this path; nil if a client can, as far as this
+// host knows.
 func (p *Path) Carrier() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,7 +73,7 @@ func (p *Path) Carrier() error {
 type rank int
 
 const (
-	inside  rank = iota // guests, colod's own ports, and what ends on this host
+	inside  rank = iota // VMs, colod's own ports, and devices that end on this host
 	perhaps             // a veth into another namespace: mostly a container, but the network card of a host that is one itself
 	outside
 )

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Config describes the path of one guest. All devices are those of the network namespace of the
-// thread that calls Open.
+// Config describes the path of one network card of a VM. All devices are those of the network
+// namespace of the thread that calls Open.
 type Config struct {
 	// Bridge is the bridge which clients are reached by. It must exist; nothing of it is changed
 	// but for one port more.
 	Bridge string
-	// Tap is the guest's tap. If it does not exist, a persistent one is made: virtio-net header,
-	// one queue, for QEMU's `-netdev tap,ifname=NAME,script=no,downscript=no,vhost=off`.
+	// Tap is the VM's tap. If it does not exist, a persistent one is made: virtio-net header, one
+	// queue, for QEMU's `-netdev tap,ifname=NAME,script=no,downscript=no,vhost=off`.
 	Tap string
 	// Uplink is the name of the device by which frames come from and go to the bridge. The bridge's
 	// port is named Uplink + "br", so that Uplink has at most 13 characters.
@@ -21,29 +21,29 @@ type Config struct {
 	// MTU in bytes of tap and uplink; 0 means the bridge's. The bridge's port has the bridge's own
 	// if that is larger: a smaller one would lower the bridge's.
 	MTU int
-	// VLANs are those of the guest on a VLAN-aware bridge. Empty leaves them to the bridge, or as
-	// the guest's tap had them.
+	// VLANs are the VM's VLANs on a VLAN-aware bridge. Empty leaves them to the bridge, or as the
+	// VM's tap had them.
 	VLANs []VLAN
-	// Isolated keeps the guest from other isolated ports of the bridge.
+	// Isolated separates the VM from other isolated ports of the bridge.
 	Isolated bool
 	// Owner is the name under which devices are marked (by their alias) and found again, such as
-	// the pair's name: 1 to 200 printable characters.
+	// the VM's name: 1 to 200 printable characters.
 	Owner string
 	// Dir holds lock and journal; empty means DefaultDir.
 	Dir string
-	// Running allows a tap which is not ours and has a reader: the guest is running already. It
+	// Running allows a tap which is not ours and has a reader: the VM is running already. The tap
 	// must not be the port of a bridge.
 	Running bool
-	// FromBridge allows such a tap to be a port of Bridge: it is taken out of it, and the path
-	// begins as Pass, so that the guest's connections go on. Remove and HandOver make it a port
-	// again.
+	// FromBridge allows such a tap to be a port of Bridge: the tap is taken out of the bridge, and
+	// the path begins as Pass, so that the VM's connections continue. Remove and HandOver make the
+	// tap a port again.
 	FromBridge bool
 }
 
-// VLAN is one VLAN of a guest, or several in a row.
+// VLAN is one VLAN of a VM, or several in a row.
 type VLAN struct {
 	First, Last int
-	Untagged    bool // the guest's frames without a tag are of this one
+	Untagged    bool // the VM's frames without a tag belong to this VLAN
 }
 
 // PortName is the name of the bridge's port.

@@ -8,8 +8,8 @@ import (
 	"colod/netfilter/firewall"
 )
 
-// Firewall says what the host's firewall does to a guest on a bridge, in the calling thread's
-// network namespace. With an empty name it is asked for a bridge that has no rules of its own.
+// Firewall says what the host's firewall does to a VM on a bridge, in the calling thread's network
+// namespace. An empty name stands for a bridge that has no rules of its own.
 func Firewall(bridge string) ([]firewall.Finding, error) {
 	of := firewall.Global()
 	if bridge == "" {
@@ -34,7 +34,7 @@ func Firewall(bridge string) ([]firewall.Finding, error) {
 	return firewall.Look(bridge, of)
 }
 
-// Firewall says what the host's firewall does to the path's guest.
+// Firewall says what the host's firewall does to the path's VM.
 func (p *Path) Firewall() (found []firewall.Finding, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

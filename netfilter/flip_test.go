@@ -33,8 +33,8 @@ func number(b []byte) (uint64, bool) {
 	return binary.BigEndian.Uint64(b[numberAt:]), true
 }
 
-// carrier is a stand-in for the proxy: it carries the guest's frames where the mode asks for it,
-// and knows of each frame of the guest whether it sent it, threw it away, or left it to the kernel.
+// carrier is a stand-in for the proxy: it carries the VM's frames where the mode asks for it, and
+// records for each frame of the VM whether it sent the frame, dropped it, or left it to the kernel.
 type carrier struct {
 	t  *testing.T
 	s  *site
@@ -42,7 +42,7 @@ type carrier struct {
 	rx *afpacket.RX
 	tx *afpacket.TX
 	*batch
-	queue  [][]byte // guest's frames not decided on yet
+	queue  [][]byte // the VM's frames that are not decided on yet
 	times  []int64
 	thrown map[uint64]bool
 	seen   uint64
@@ -126,8 +126,8 @@ func (c *carrier) decide(n int, send bool) {
 	c.queue, c.times = c.queue[n:], c.times[n:]
 }
 
-// stamped waits until the kernel notes when a frame was seen on the tap. It begins to some time
-// after the first socket of the whole machine has asked for it (net/core/dev.c,
+// stamped waits until the kernel notes when a frame was seen on the tap. The kernel begins to do so
+// some time after the first socket of the whole machine has asked for it (net/core/dev.c,
 // net_enable_timestamp: a work queue does it); until then a frame bears the time at which it was
 // read, which says nothing of the order.
 func (c *carrier) stamped(tap *os.File) {
@@ -156,8 +156,8 @@ func (c *carrier) seam() *afpacket.Seam {
 	return s
 }
 
-// flip changes from one mode to another with every frame accounted for. open says whether the
-// kernel carries the guest's output, speak whether the carrier sends what the kernel leaves.
+// flip changes from one mode to another, and accounts for every frame of the VM: the kernel has
+// forwarded it, or the carrier sends or drops it, as the mode demands.
 func (c *carrier) flip(from, to netfilter.Mode) {
 	speaks := func(m netfilter.Mode) bool { return m == netfilter.Steal || m == netfilter.StealBoth }
 	c.read()
@@ -217,7 +217,7 @@ func (c *carrier) flip(from, to netfilter.Mode) {
 func (c *carrier) forget(n int) { c.queue, c.times = c.queue[n:], c.times[n:] }
 
 // TestFlips changes the mode 300 times, or 1,000 in a long run (after two minutes 100 are enough)
-// while the guest sends numbered frames without a pause. Each frame arrives at the client exactly
+// while the VM sends numbered frames without a pause. Each frame arrives at the client exactly
 // once, or, in Mute, not at all: none twice, none that was held, and none is lost at a change.
 func TestFlips(t *testing.T) {
 	s := newSite(t)

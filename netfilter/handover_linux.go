@@ -9,14 +9,15 @@ import (
 	"github.com/vishvananda/netlink/nl"
 )
 
-// HandOver ends the path and leaves the guest its network: the tap becomes a port of the bridge
-// itself, with the settings of the uplink's, and filters and uplink go. It is for a guest that is
-// to run on without us; the kernel must carry its frames (mode Pass). At no instant is there no way
-// for a frame; for about a millisecond a multicast frame can reach the guest twice. The tap stays,
-// also one that was made by Open: whoever holds its guest says when it goes.
+// HandOver ends the path and leaves the VM its network: the tap becomes a port of the bridge
+// itself, with the settings of the uplink's port, and the filters and the uplink are removed. It is
+// for a VM that is to keep running without colod, and the kernel must carry its frames (mode Pass).
+// A frame has a way at every instant. For about a millisecond, a multicast frame can reach the VM
+// twice. The tap stays, even if Open has made it: whoever manages the VM decides when the tap is
+// removed.
 //
-// On a bridge with STP it takes as long as the bridge makes the tap wait, half a minute by default,
-// in which the path goes on to work. Join lets the tap wait before.
+// On a bridge with STP, HandOver takes as long as the bridge makes the tap wait, half a minute by
+// default. The path keeps working meanwhile. Join lets the tap wait beforehand.
 //
 // A failure leaves the path as it is as far as it was not handed over, and HandOver can be called
 // again.
@@ -39,15 +40,15 @@ func (p *Path) HandOver() error {
 			return err
 		}
 	}
-	// The filters on the tap go on to take the guest's frames before the bridge sees them; frames
-	// to the guest have two ways, of which the bridge uses the one that it has learned.
+	// The filters on the tap still take the VM's frames before the bridge sees them. Frames to the
+	// VM have two ways, of which the bridge uses the one that it has learned.
 	if err := p.links.setPort(tap, now.Settings); err != nil {
 		return err
 	}
 	if err := p.rules.dropClsact(p.guest); err != nil {
 		return err
 	}
-	if port != nil { // what the guest has sent until now has moved its addresses back, and they would end with the port
+	if port != nil { // the VM's frames have moved its addresses back to the port, and they would end with it
 		if err := p.links.moveAddresses(br, port, tap); err != nil {
 			return err
 		}
@@ -86,8 +87,8 @@ func (p *Path) Join() (ready bool, err error) {
 	return p.links.isForwarding(tap)
 }
 
-// join makes the tap a port of the bridge which gets nothing but what is for it alone, so that the
-// guest sees no frame twice.
+// join makes the tap a port of the bridge that gets only the frames addressed to it alone, so that
+// the VM sees no frame twice.
 func (p *Path) join() (br, tap, port netlink.Link, err error) {
 	fail := func(err error) (netlink.Link, netlink.Link, netlink.Link, error) {
 		return nil, nil, nil, &Error{Op: "hand over path of", Device: p.cfg.Tap, Err: err}

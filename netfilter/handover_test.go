@@ -11,7 +11,7 @@ import (
 	"colod/netfilter"
 )
 
-// TestHandOver: a guest that runs on the bridge comes into the path and is given its network back,
+// TestHandOver: a VM that runs on the bridge comes into the path and is given its network back,
 // twice; one connection lives through all of it, and nothing of the path is left.
 func TestHandOver(t *testing.T) {
 	s := newSite(t)

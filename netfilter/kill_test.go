@@ -151,8 +151,8 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 }
 
-// TestDeadProcessLeavesGuestMute kills the process in each mode that holds the guest's output:
-// nothing escapes then.
+// TestDeadProcessLeavesGuestMute kills the process in each mode that holds the VM's output: no
+// frame escapes then.
 func TestDeadProcessLeavesGuestMute(t *testing.T) {
 	s := newSite(t)
 	for _, m := range []netfilter.Mode{netfilter.Steal, netfilter.StealBoth, netfilter.Mute} {
@@ -188,8 +188,8 @@ func TestDeadProcessLeavesGuestMute(t *testing.T) {
 	}
 }
 
-// TestDeadProcessLeavesGuestReachable ends the process in Pass, as a graceful stop of a guest that
-// runs alone does: a connection made before goes on, and new ones can be made.
+// TestDeadProcessLeavesGuestReachable ends the process in Pass, as a graceful stop of an
+// unprotected VM does: a connection made before continues, and new connections can be made.
 func TestDeadProcessLeavesGuestReachable(t *testing.T) {
 	s := newSite(t)
 	kill := s.start(t, childTask{Config: s.config, Mode: netfilter.Pass}, "ready")

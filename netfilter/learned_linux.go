@@ -11,11 +11,11 @@ import (
 // Learned is a MAC address in a bridge's forwarding database.
 type Learned struct {
 	MAC    [6]byte
-	VLAN   uint16 // as the guest's frames are tagged; 0: not at all, or the bridge is not VLAN-aware
-	Behind bool   // the guest's port; else another one
+	VLAN   uint16 // the tag of the VM's frames; 0 if they have none, or the bridge is not VLAN-aware
+	Behind bool   // it was learned on the VM's port, not on another
 }
 
-// Learned lists the addresses that the bridge knows in the guest's VLANs, without the host's own.
+// Learned lists the addresses that the bridge knows in the VM's VLANs, without the host's own.
 func (p *Path) Learned() ([]Learned, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,9 +21,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// TxQueueLen is the length of the tap's queue, in frames: what the guest can leave unread for a
-// moment (a checkpoint of some milliseconds at 500,000 frames a second) before frames for it are
-// lost.
+// This file finds, makes, configures and deletes a path's network devices.
+
+// TxQueueLen is the length of the tap's queue, in frames: as many as the VM can leave unread for a
+// moment (a checkpoint of some milliseconds at 500,000 frames a second) before frames for the VM
+// are lost.
 const TxQueueLen = 4000
 
 // alias marks a device as the path's: made by it, or adopted.
@@ -122,7 +124,7 @@ func usable(br netlink.Link) error {
 	return &Error{Op: "use bridge", Device: name, Err: fmt.Errorf("it is a %s, not a bridge", br.Type()), Cure: "correct network.bridge"}
 }
 
-// CheckBridge says why a guest cannot be on the bridge of that name.
+// CheckBridge says why a VM cannot be on the bridge of that name.
 func CheckBridge(name string) error {
 	if name == hardware.TestBridge {
 		return nil
@@ -209,8 +211,8 @@ func (l *links) idle(name string) error {
 	return nil
 }
 
-// refuseBusyTap is the error for a tap that a process reads. That may be the only copy of the
-// guest.
+// refuseBusyTap is the error for a tap that a process reads. That process may be the QEMU with the
+// only copy of the VM.
 func refuseBusyTap(name string) error {
 	return &Error{Op: "adopt tap", Device: name, Err: fmt.Errorf("it %w by %s: %w", ErrBusy, reader(name), unix.EBUSY),
 		Cure: "choose another name in network.tap, or end that process if you do not need it. " +
@@ -343,10 +345,10 @@ func (l *links) makeUplink(uplink, port string, mtu, portMTU int) error {
 	return &Error{Op: "create veth", Device: uplink, Err: err}
 }
 
-// floodMulticast makes a bridge's port get all multicast, as the port of a router does: a bridge
-// that listens to group membership (multicast_snooping) knows nothing of a guest which has just
-// become the one that speaks, and would keep neighbour solicitations from it until the guest
-// reports its groups, minutes later.
+// floodMulticast makes a bridge's port get all multicast, as the port of a router does. A bridge
+// that listens to group membership (multicast_snooping) knows nothing of a copy that has just
+// become the primary. It would keep neighbour solicitations from that copy until the VM reports its
+// groups, minutes later.
 func (l *links) floodMulticast(port netlink.Link) error {
 	return l.setPort(port, map[uint16][]byte{nl.IFLA_BRPORT_MULTICAST_ROUTER: {routerPermanent}})
 }

@@ -2,21 +2,20 @@ package netfilter
 
 import "fmt"
 
-// Mode says who carries the frames of a guest between its tap and the bridge.
+// Mode says who carries the frames of a VM between its tap and the bridge.
 type Mode uint8
 
 const (
 	// Pass lets the kernel carry both directions; nobody else is needed.
 	Pass Mode = iota + 1
-	// Steal lets the kernel carry frames to the guest, and drops frames from the guest after the
-	// packet sockets on the tap have seen them: they leave only if somebody sends them out of the
-	// uplink.
+	// Steal lets the kernel carry frames to the VM, and drops frames from the VM after the packet
+	// sockets on the tap have seen them: they leave only if somebody sends them out of the uplink.
 	Steal
 	// StealBoth drops both directions after the packet sockets on tap and uplink have seen them;
 	// somebody else carries both.
 	StealBoth
-	// Mute is for a guest that must neither speak nor hear. In the kernel it is the same as
-	// StealBoth.
+	// Mute is for a copy that must neither send to the network nor receive from it. In the kernel
+	// it is the same as StealBoth.
 	Mute
 )
 

@@ -15,7 +15,7 @@ import (
 // list of all devices competes with other VMs' takeovers for the kernel's lock.
 const outerPortsDelay = time.Second
 
-// WatchOuterPorts calls found with the bridge ports by which other machines' frames for the guest
+// WatchOuterPorts calls found with the bridge ports by which other machines' frames for the VM
 // enter this host. It does so once before it returns, and again after the host's devices have
 // changed. Of each port, only Index and Name are set. After stop has returned, no call follows.
 func (p *Path) WatchOuterPorts(found func([]net.Interface, error)) (stop func(), err error) {

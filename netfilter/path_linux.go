@@ -14,8 +14,8 @@ import (
 	"colod/internal/sys/osthread"
 )
 
-// Path is the way between a guest's tap and the bridge. Its methods may be called by many
-// goroutines, on any thread.
+// Path is the way between a VM's tap and the bridge. Its methods may be called by many goroutines,
+// on any thread.
 type Path struct {
 	cfg Config
 	ns  *os.File // the network namespace of the devices
@@ -24,8 +24,8 @@ type Path struct {
 	rules  *rules
 	links  *links
 	record *journal
-	guest  hook  // ingress of the tap: frames from the guest
-	client hook  // ingress of the uplink: frames to the guest
+	guest  hook  // ingress of the tap: frames from the VM
+	client hook  // ingress of the uplink: frames to the VM
 	mode   Mode  // 0 after a change that failed half way
 	joined *port // the tap is a port of the bridge, and waits for HandOver, which gives it these settings; else nil
 	closed bool
@@ -156,8 +156,8 @@ func (p *Path) setMode(m Mode) error {
 	unknown := p.mode == 0
 	p.mode = 0
 	from, to := m.open()
-	// What closes goes first, the guest's output before its input; what opens goes last, its output
-	// at the very end.
+	// Hooks close first, the VM's output before its input. Hooks open last, the VM's output at the
+	// very end.
 	type change struct {
 		h    hook
 		open bool
@@ -192,7 +192,7 @@ func (p *Path) Mode() Mode {
 	return p.mode
 }
 
-// Tap is the guest's tap, Uplink the device to send its released frames out of.
+// Tap returns the VM's tap, and Uplink the device out of which its released frames are sent.
 func (p *Path) Tap() string    { return p.cfg.Tap }
 func (p *Path) Uplink() string { return p.cfg.Uplink }
 
@@ -273,9 +273,9 @@ func (p *Path) Detach() error {
 	return nil
 }
 
-// Remove takes everything out again that Open and SetMode brought: the guest has no network
-// afterwards, and nothing is left of the path. It goes on past errors and returns them all; what
-// could not be undone stays in the journal for Clean.
+// Remove removes everything that Open and SetMode have added: the VM has no network afterwards, and
+// nothing is left of the path. It continues past errors and returns them all. What could not be
+// undone stays in the journal for Clean.
 func (p *Path) Remove() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -301,7 +301,7 @@ func (p *Path) Leave() error {
 }
 
 // undo undoes the journal's steps and ends the path. The uplink goes first, then the rest, newest
-// first: there is no moment at which the guest's frames could reach the bridge past the filters.
+// first: there is no moment at which the VM's frames could reach the bridge past the filters.
 func (p *Path) undo() error {
 	steps := slices.Clone(p.record.steps)
 	slices.Reverse(steps)

@@ -37,7 +37,7 @@ func unhex(t testing.TB, s string) []byte {
 
 const guestMAC = "52:54:00:12:34:56"
 
-// site is a host with a bridge, a client behind the bridge, and a guest behind the path's tap.
+// site is a host with a bridge, a client behind the bridge, and a VM behind the path's tap.
 type site struct {
 	host, client, guest *netnstest.NS
 	config              netfilter.Config
@@ -142,7 +142,7 @@ func TestPassCarriesRealTCP(t *testing.T) {
 	}
 }
 
-// forward releases what the guest sends, as the proxy does, until the test ends. both carries the
+// forward releases what the VM sends, as the proxy does, until the test ends. both carries the
 // other direction too.
 func forward(t testing.TB, s *site, p *netfilter.Path, both bool) (big func() int) {
 	t.Helper()
@@ -211,8 +211,8 @@ func forward(t testing.TB, s *site, p *netfilter.Path, both bool) (big func() in
 	return func() int { mu.Lock(); defer mu.Unlock(); return count }
 }
 
-// TestStolenTrafficReleased is the proxy's way with real TCP: whole segments, both families, tagged
-// and plain guests.
+// TestStolenTrafficReleased forwards as the proxy does, with real TCP: whole segments, both
+// families, VMs with and without VLAN tags.
 func TestStolenTrafficReleased(t *testing.T) {
 	const q, ad = unix.ETH_P_8021Q << 16, unix.ETH_P_8021AD << 16
 	for _, c := range []struct {
@@ -447,7 +447,7 @@ func TestRedirectToDeletedDeviceDrops(t *testing.T) {
 	}
 }
 
-// TestTapQueueLength fills the queue of a guest that does not read.
+// TestTapQueueLength fills the queue of a VM that does not read.
 func TestTapQueueLength(t *testing.T) {
 	s := newSite(t)
 	p := s.open(t)
@@ -474,7 +474,7 @@ func TestTapQueueLength(t *testing.T) {
 }
 
 // TestPortGetsAllMulticast checks the flag by which a bridge that listens to group membership
-// passes multicast on to a guest that has not spoken yet.
+// passes multicast on to a VM that has sent nothing yet.
 func TestPortGetsAllMulticast(t *testing.T) {
 	s := newSite(t)
 	s.open(t)

@@ -19,7 +19,7 @@ import (
 )
 
 // port is what a bridge keeps for one of its ports, and loses when the port goes: it moves with the
-// guest from the tap to the uplink's port, and back.
+// VM from the tap to the uplink's port, and back.
 type port struct {
 	MAC      string            `json:"mac"`
 	Settings map[uint16][]byte `json:"settings"` // by number (IFLA_BRPORT_... of linux/if_link.h), as the kernel writes them
@@ -206,7 +206,7 @@ func vlanChanges(have, want []vlan) (lose, get []vlan) {
 	return runs(old), runs(now)
 }
 
-// CheckVLANs says why a guest cannot be in these VLANs on the bridge of that name.
+// CheckVLANs says why a VM cannot be in these VLANs on the bridge of that name.
 func CheckVLANs(bridge string, want []VLAN) error {
 	l, err := openLinks()
 	if err != nil {
@@ -220,7 +220,8 @@ func CheckVLANs(bridge string, want []VLAN) error {
 	return l.checkVLANs(br, want)
 }
 
-// checkVLANs refuses VLANs on a bridge that knows none: the guest would be in the network of all.
+// checkVLANs refuses VLANs on a bridge that does not know VLANs, because the VM would share one
+// network with all other ports.
 func (l *links) checkVLANs(br netlink.Link, want []VLAN) error {
 	if len(want) == 0 {
 		return nil
@@ -236,14 +237,14 @@ func (l *links) checkVLANs(br netlink.Link, want []VLAN) error {
 		Cure: "ip link set " + br.Attrs().Name + " type bridge vlan_filtering 1, or remove network.vlan"}
 }
 
-// Port is what a configuration has to say of a guest for its port on another host's bridge to be
-// the same.
+// Port holds the settings that a VM's configuration needs so that its port on another host's bridge
+// is the same.
 type Port struct {
 	VLANs    []VLAN // nil: the VLAN of every new port
 	Isolated bool
 }
 
-// PortOf describes the tap of a guest as a port of its bridge; nil without one.
+// PortOf describes the tap of a VM as a port of its bridge; nil if the tap is no such port.
 func PortOf(tap string) (*Port, error) {
 	l, err := openLinks()
 	if err != nil {
@@ -456,7 +457,7 @@ func (l *links) awaitForwarding(br, port netlink.Link) error {
 		for _, x := range []struct {
 			link netlink.Link
 			flag uint32
-		}{{br, unix.IFF_UP}, {port, unix.IFF_LOWER_UP}} { // a tap without a guest has no carrier
+		}{{br, unix.IFF_UP}, {port, unix.IFF_LOWER_UP}} { // a tap without a QEMU has no carrier
 			if now, err := l.nl.LinkByIndex(x.link.Attrs().Index); err != nil || now.Attrs().RawFlags&x.flag == 0 {
 				return true, err
 			}

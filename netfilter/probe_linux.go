@@ -43,7 +43,7 @@ func (r Report) Err() error {
 }
 
 // Probe tries every kernel feature of a path in a network namespace of its own, which is gone
-// afterwards: nothing on the machine is changed, except that the kernel may load modules. The error
+// afterwards: nothing on the host is changed, except that the kernel may load modules. The error
 // says that it could not be tried.
 func Probe() (Report, error) {
 	var r Report

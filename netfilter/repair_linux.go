@@ -13,9 +13,9 @@ import (
 // MTU. fresh says that the uplink is a new device, so that sockets on it have to be opened again.
 // did says in words what was done, "" if nothing was.
 //
-// A tap that was deleted cannot come back, as its guest has lost it (ErrGone). Without the bridge
+// A tap that was deleted cannot come back, as its VM has lost it (ErrGone). Without the bridge
 // there is nothing to be a port of (ErrMissing). A bridge that was only renamed goes on to serve
-// the guest. A tap that is down stays so.
+// the VM. A tap that is down stays so.
 func (p *Path) Repair() (did string, fresh bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

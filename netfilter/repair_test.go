@@ -83,7 +83,7 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// TestRepairKeepsSettings: the port comes back with the guest's VLAN and isolation, and with an MTU
+// TestRepairKeepsSettings: the port comes back with the VM's VLAN and isolation, and with an MTU
 // that is no hindrance for ports that come later.
 func TestRepairKeepsSettings(t *testing.T) {
 	runWithAndWithoutVLANs(t, testRepairKeepsSettings)

@@ -21,11 +21,11 @@ import (
 
 var update = flag.Bool("update", false, "write the table of bridge settings in the docs")
 
-// setting is something that an administrator has set on a host whose bridge a guest is on.
+// setting is something that an administrator has set on the host of a VM's bridge.
 type setting struct {
 	name string
 	set  func(t testing.TB, s *site) // skips the test if this kernel lacks the feature
-	// holds says whether it holds for the guest, whose port on the bridge is dev.
+	// holds reports whether the setting holds for the VM, whose port on the bridge is dev.
 	holds func(t testing.TB, s *site, dev string) bool
 	// configure says the same in colod's configuration, under key. Nil: nothing has to be said, or
 	// can be.
@@ -215,7 +215,7 @@ func (c *setting) say(held bool) string {
 	return "lost"
 }
 
-// started is what becomes of the setting for a guest that colod starts or takes over, and when
+// started returns what becomes of the setting for a VM that colod starts or takes over, and when
 // colod is removed.
 func (c *setting) started(t testing.TB) (takeover, removed string) {
 	s := newSite(t)
@@ -240,8 +240,8 @@ func (c *setting) started(t testing.TB) (takeover, removed string) {
 	return takeover, c.say(snapshot(t, s) == before)
 }
 
-// adopted is the same for a guest that runs on the bridge already, with the longest time without an
-// answer in both changes.
+// adopted returns what becomes of the setting for a VM that runs on the bridge already, with the
+// longest time without a response in both changes.
 func (c *setting) adopted(t testing.TB) (protect, adopt, release string, silence [2]time.Duration) {
 	s := onBridge(t)
 	c.set(t, s)

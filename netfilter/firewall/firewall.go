@@ -1,5 +1,5 @@
-// Package firewall tells whether the host's firewall drops what a bridge carries between a guest
-// and its clients.
+// Package firewall tells whether the host's firewall drops what a bridge carries between a VM and
+// its clients.
 //
 // Docker and Kubernetes load br_netfilter and set net.bridge.bridge-nf-call-iptables. Frames that a
 // bridge forwards then meet the host's rules for forwarded packets (hook forward), as if they came
@@ -7,8 +7,8 @@
 // connections pass drop those that a takeover has brought to this host.
 //
 // The rules are followed for the first packet of a connection that is new to the host, and for an
-// invalid one. Of a condition that is not understood, such as a port, it stays open whether the
-// packet meets it.
+// invalid packet. If a condition is not understood, such as a port, it stays open whether the
+// packet meets that condition.
 package firewall
 
 import (
@@ -26,7 +26,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Finding is a chain of rules that drops the guest's packets.
+// Finding is a chain of rules that drops the VM's packets.
 type Finding struct {
 	Family  string // ip, ip6 or inet
 	Table   string
@@ -56,7 +56,7 @@ func Global() Families {
 	return Families{on("iptables"), on("ip6tables")}
 }
 
-// Look follows the rules of the calling thread's network namespace for a guest on a bridge.
+// Look follows the rules of the calling thread's network namespace for a VM on a bridge.
 func Look(bridge string, of Families) ([]Finding, error) {
 	if !of.IPv4 && !of.IPv6 {
 		return nil, nil

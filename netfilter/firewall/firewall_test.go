@@ -34,7 +34,7 @@ func (s *site) call(t *testing.T, on string) {
 	s.host.Must(func() error { return os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte(on), 0) })
 }
 
-// reaches says whether a connection to the guest can be made.
+// reaches reports whether a connection to the VM can be made.
 func (s *site) reaches(limit time.Duration) bool {
 	l := s.guest.Listen("192.0.2.2:0")
 	defer l.Close()

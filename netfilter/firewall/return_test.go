@@ -68,7 +68,7 @@ func TestConnectionReturns(t *testing.T) {
 				_, err := client.Read([]byte{0})
 				return err
 			}
-			watch("0") // the guest is on another host
+			watch("0") // the VM is on another host
 			for range 10 {
 				must.OK(t, echo(time.Minute))
 			}
