@@ -1,8 +1,8 @@
-// Package certs makes the certificates by which nodes know each other: one
-// authority, and one certificate a node, whose DNS name is the node's name.
+// Package certs makes the certificates by which hosts identify each other: one authority, and one
+// certificate per host, whose DNS name is the host's name.
 //
-// It makes files and reads them; it has no opinion on how they get to the
-// hosts. Keys are ECDSA on P-256, in PKCS #8, readable by their owner only.
+// It writes and reads files, and leaves open how they get to the hosts. Keys are ECDSA on P-256, in
+// PKCS #8, readable by their owner only.
 package certs
 
 import (
@@ -37,10 +37,10 @@ const (
 
 var nodeName = lazyre.New(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$`)
 
-// ValidName reports whether a node can have this name: it is the DNS name in its certificate.
+// ValidName reports whether a host can have this name, which is the DNS name in its certificate.
 func ValidName(name string) bool { return len(name) <= 253 && nodeName().MatchString(name) }
 
-// Authority signs node certificates.
+// Authority signs host certificates.
 type Authority struct {
 	Cert *x509.Certificate
 	Key  *ecdsa.PrivateKey
@@ -85,13 +85,12 @@ func newAuthority(subject pkix.Name, start, end time.Time) (*Authority, error) {
 	return &Authority{Cert: cert, Key: key}, nil
 }
 
-// Node is the certificate and key of a node, or of a client, in PEM form.
+// Node is the certificate and key of a host, or of a client, in PEM form.
 type Node struct {
 	CertPEM, KeyPEM []byte
 }
 
-// Issue makes the certificate of the node name, for both directions of a
-// connection.
+// Issue makes the certificate of the host with that name, for both directions of a connection.
 func (a *Authority) Issue(name string, validity time.Duration) (*Node, error) {
 	if name == "" {
 		return nil, errors.New("issue certificate: the host's name is empty")
@@ -105,9 +104,9 @@ func (a *Authority) Issue(name string, validity time.Duration) (*Node, error) {
 	})
 }
 
-// IssueMember makes the certificate of a server that is known by its addresses
-// too, such as a member of etcd. name must be no node's: where one authority
-// signs both, the certificate would be good for that node.
+// IssueMember makes the certificate of a server that is known by its addresses too, such as a
+// member of etcd. name must not be a host's name: if one authority signs for hosts and members, the
+// certificate would be valid for that host.
 func (a *Authority) IssueMember(name string, addrs []net.IP, validity time.Duration) (*Node, error) {
 	if name == "" || len(addrs) == 0 {
 		return nil, fmt.Errorf("issue certificate of member %q: a name and an address are needed", name)
@@ -119,8 +118,8 @@ func (a *Authority) IssueMember(name string, addrs []net.IP, validity time.Durat
 	})
 }
 
-// IssueClient makes the certificate of a caller of the API, who is no node:
-// the role is in a URI. name is shown in logs.
+// IssueClient makes the certificate of a caller of the API, who is not a host. The certificate
+// holds the role as a URI. name is shown in logs.
 func (a *Authority) IssueClient(name string, role *url.URL, validity time.Duration) (*Node, error) {
 	if name == "" {
 		return nil, errors.New("issue certificate: the client's name is empty")
@@ -185,8 +184,8 @@ func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
 
-// Save writes the authority's files. Existing files are never replaced: a
-// new authority under an old name would lock every node out.
+// Save writes the authority's files. Existing files are never replaced: a new authority under an
+// old name would lock every host out.
 func (a *Authority) Save(certPath, keyPath string) error {
 	keyPEM, err := encodeKey(a.Key)
 	if err != nil {
@@ -198,7 +197,7 @@ func (a *Authority) Save(certPath, keyPath string) error {
 	return create(certPath, encodeCert(a.Cert.Raw), 0o644)
 }
 
-// Save writes the node's files; existing files are never replaced.
+// Save writes the host's files; existing files are never replaced.
 func (n *Node) Save(certPath, keyPath string) error {
 	if err := create(keyPath, n.KeyPEM, 0o600); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestExtend: a machine installs nothing but its own certificate with a later end.
+// TestExtend: a machine installs only its own certificate with a later expiry.
 func TestExtend(t *testing.T) {
 	dir := t.TempDir()
 	a, err := NewAuthority("ours", 0)

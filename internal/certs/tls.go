@@ -13,17 +13,18 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// Identity is a node's certificate together with the authority it trusts. It
-// can be read again while connections are made and served: those that exist
-// go on with what they were made with. Safe for use by many goroutines.
+// Identity is a host's certificate together with the authority it trusts. It can be read again
+// while connections are made and served: existing connections keep the certificates with which they
+// were made. Safe for use by many goroutines.
 type Identity struct {
 	Node string // the name in the certificate
 	*Files
 }
 
-// Load reads a node's identity and checks it as the other node will: signed by the authority and
-// made for node. It need not be valid now, unless it replaces another one: hosts start with a wrong
-// clock until they have asked for the time, and a guest without protection is better than none.
+// Load reads a host's identity and checks it as the other host will: signed by the authority and
+// made for host. The certificate need not be valid now, unless it replaces another one, because
+// hosts start with a wrong clock until they have asked for the time, and an unprotected VM is
+// better than none.
 func Load(caPath, certPath, keyPath, node string) (*Identity, error) {
 	return LoadKept(caPath, certPath, keyPath, "", node)
 }
@@ -70,8 +71,8 @@ func verify(leaf *x509.Certificate, pool *x509.CertPool, node string, at time.Ti
 // Expires is when the certificate ends.
 func (id *Identity) Expires() time.Time { return id.Now().Cert.Leaf.NotAfter }
 
-// Client is the TLS configuration for a connection to node peer, with what
-// the files held when they were last read.
+// Client is the TLS configuration for a connection to the host named peer, with what the files held
+// when they were last read.
 func (id *Identity) Client(peer string) *tls.Config {
 	m := id.Now()
 	return &tls.Config{
@@ -86,8 +87,7 @@ func (id *Identity) Client(peer string) *tls.Config {
 	}
 }
 
-// Server is the TLS configuration for accepting connections from the nodes
-// named in peers.
+// Server is the TLS configuration for accepting connections from the hosts named in peers.
 func (id *Identity) Server(peers []string) *tls.Config {
 	m := id.Now()
 	return &tls.Config{
@@ -113,7 +113,7 @@ func checkName(cs tls.ConnectionState, peers []string) error {
 	return nil
 }
 
-// PeerName is the node name in the peer's verified certificate: its only DNS name.
+// PeerName is the host's name in the peer's verified certificate: its only DNS name.
 func PeerName(cs tls.ConnectionState) (string, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return "", errors.New("peer gave no certificate")
@@ -125,8 +125,8 @@ func PeerName(cs tls.ConnectionState) (string, error) {
 	return names[0], nil
 }
 
-// Explain gives an error of a handshake between nodes its cure. A refusal by
-// the other side arrives as an alert, which says little.
+// Explain adds the fix to an error of a handshake between hosts. A refusal by the other side
+// arrives as an alert, which says little.
 func Explain(err error) error {
 	if err == nil {
 		return nil

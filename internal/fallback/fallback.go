@@ -3,7 +3,7 @@
 // docs/reference/fallbacks.md.
 //
 // A [Set] travels in a context, because a fallback lasts as long as the thing that it concerns: the
-// daemon, a VM's process, or a session between two hosts. Whoever has that context reports it, and
+// daemon, a VM's QEMU, or a session between two hosts. Whoever has that context reports it, and
 // nobody has to take it back.
 //
 // A slower way is no fallback if the user has chosen it, cannot change it, or loses very little by
@@ -136,7 +136,8 @@ func (k *Kind) Clear(ctx context.Context) {
 	}
 }
 
-// AddRemote appends to own what the VM's other host has reported, unless own has the same.
+// AddRemote appends to own the fallbacks that the VM's other host has reported, unless own has one
+// with the same name.
 func AddRemote(own, remote []Fallback, node string) []Fallback {
 	for _, f := range remote {
 		if !slices.ContainsFunc(own, func(o Fallback) bool { return o.Name == f.Name }) {

@@ -16,8 +16,8 @@ func (p *Parsed) Cut(dst, buf []byte, from, to int) int {
 	size := to - from
 	total := p.Payload - p.L3 + size
 	p.setLength(dst, total, p.gsoSegments(from))
-	// A guest may count payload in its linear memory as header (Linux virtio-net does); a kernel
-	// refuses to send a frame that is shorter than its header (packet_snd, EINVAL).
+	// A VM's driver may count payload in its linear memory as header (Linux virtio-net does); a
+	// kernel refuses to send a frame that is shorter than its header (packet_snd, EINVAL).
 	binary.LittleEndian.PutUint16(dst[vnetHdrLen:], uint16(n-VnetLen))
 	if p.GSOType == GSONone || size <= int(p.GSOSize) {
 		dst[vnetGSOType] = GSONone

@@ -1,5 +1,5 @@
-// Package frame parses, rewrites and cuts the Ethernet frames of a guest, each with its
-// virtio-net header in front.
+// Package frame parses, rewrites and cuts the Ethernet frames of a VM, each with its virtio-net
+// header in front.
 //
 // It is pure: no I/O, no clock, no state of its own. Parse never fails and never reads out of
 // bounds; what it does not know it calls KindOther, to be handled whole. Every function that edits
@@ -108,7 +108,7 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// FlowKey names a flow from the guest's point of view. It is comparable and has no pointers. IPv4
+// FlowKey names a flow from the VM's point of view. It is comparable and has no pointers. IPv4
 // addresses are in v4-mapped form.
 //
 //	TCP, UDP    addresses and ports

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 )
 
-// String is the flow as a person reads it, from the guest's side, such as "tcp 192.0.2.10:80 ->
+// String returns the flow as a person reads it, from the VM's side, such as "tcp 192.0.2.10:80 ->
 // 192.0.2.1:40000". The zero key is "".
 func (k FlowKey) String() string {
 	if k == (FlowKey{}) {

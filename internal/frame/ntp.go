@@ -6,7 +6,8 @@ const (
 )
 
 // NTP reports whether the frame is a message between a time server and its client, or between two
-// servers. Each holds random numbers or the time of day, so two guests never send the same one.
+// servers. Each message holds random numbers or the time of day, so two copies never send the same
+// message.
 func (p *Parsed) NTP(buf []byte) bool {
 	if p.Kind != KindUDP || p.SrcPort != ntpPort && p.DstPort != ntpPort || p.Len() < ntpLen {
 		return false

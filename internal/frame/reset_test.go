@@ -6,9 +6,9 @@ import (
 	"colod/internal/frame"
 )
 
-// TestResets: a client's reset ends a connection only where the guest takes it.
+// TestResets: a client's reset ends a connection only where the VM accepts it.
 func TestResets(t *testing.T) {
-	next := uint32(0xfffffff0) // the guest expects this at first; the stream runs through 0
+	next := uint32(0xfffffff0) // the VM expects this number at first; the stream runs through 0
 	type step func(*frame.Resets)
 	client := func(off int, n int, flags uint8) step {
 		return func(r *frame.Resets) {

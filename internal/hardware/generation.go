@@ -7,11 +7,12 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// This file reads and replaces the VM generation ID in QEMU's arguments. A new ID tells the guest
-// that it was set back. A domain controller, for example, then stops reusing its old numbers.
+// This file reads and replaces the VM generation ID in QEMU's arguments. A new ID tells the VM's
+// operating system that it was set back. A domain controller, for example, then stops reusing its
+// old numbers.
 //
 // The ID is not in QEMU's state. After each load, QEMU writes the ID from its own arguments into
-// the guest's memory (vmgenid_post_load), so both copies of a VM need the same one there.
+// the VM's memory (vmgenid_post_load), so both copies of a VM need the same ID in their arguments.
 
 // These read NAME=VALUE, and the JSON that libvirt writes.
 var (

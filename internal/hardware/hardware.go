@@ -1,6 +1,6 @@
-// Package hardware has those parts of a VM's machine that colod chooses when the VM boots, and that
-// do not follow from its configuration alone. They are in QEMU's state, so every copy of the
-// running VM must get the same.
+// Package hardware has those parts of a VM's virtual hardware that colod chooses when the VM boots,
+// and that do not follow from its configuration alone. They are in QEMU's state, so every copy of
+// the running VM must get the same parts.
 package hardware
 
 import (
@@ -11,17 +11,18 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// UsualMTU is what a guest takes if its card tells it none.
+// UsualMTU is the MTU that a VM's operating system uses if its network card reports none.
 const UsualMTU = 1500
 
-// Traits of a machine. The zero value is a machine with QEMU's defaults. The JSON form is sent to
-// other hosts, and stored with snapshots.
+// Traits are the parts of a VM's hardware that colod chooses. The zero value stands for QEMU's
+// defaults. The JSON form is sent to other hosts, and stored with snapshots.
 type Traits struct {
 	// NoVAPIC leaves out kvmvapic, an aid for 32-bit Windows XP. Each load maps its ROM again
 	// (QEMU, vapic_post_load), and KVM then drops all page mappings of the VM
 	// (kvm_mmu_zap_all_fast).
 	NoVAPIC bool `json:"no_vapic,omitempty"`
-	// MTUs are what virtio cards tell the guest, by MAC address in lower case.
+	// MTUs are the MTUs that virtio cards report to the VM's operating system, by MAC address in
+	// lower case.
 	MTUs map[string]uint16 `json:"mtus,omitempty"`
 	// GenerationID replaces the VM generation ID in the administrator's arguments; "" leaves them
 	// as they are.
@@ -33,7 +34,7 @@ type Traits struct {
 // AgentPortID ends the argument that makes the port of [Traits.AgentPort].
 const AgentPortID = ",id=colod-agent-port"
 
-// TellMTU lets the card with this address tell the guest its MTU.
+// TellMTU lets the card with this address report its MTU to the VM's operating system.
 func (t *Traits) TellMTU(mac string, mtu uint16) {
 	if t.MTUs == nil {
 		t.MTUs = map[string]uint16{}
@@ -49,8 +50,8 @@ func (t Traits) FormatCard(mac string) string {
 	return ""
 }
 
-// FormatGlobals returns QEMU's arguments for a machine that is stopped and loaded all the time.
-// They go before later, the administrator's arguments, which can override them.
+// FormatGlobals returns QEMU's arguments for a VM that is paused and loaded all the time. They go
+// before later, the administrator's arguments, which can override them.
 //
 // QEMU takes each queue's ioeventfd out of KVM at a stop, and puts it back at the start
 // (virtio_pci_vmstate_change). Each of these calls waits for a grace period of the kernel. The

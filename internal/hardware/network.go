@@ -5,15 +5,16 @@ import (
 	"net"
 )
 
-// LastCard stands for the number of a VM's last network card, in a request to remove that.
+// LastCard stands for the number of a VM's last network card, in a request to remove that card.
 const LastCard = -1
 
-// TestBridge leads nowhere. Each host makes it when a VM is on it.
+// TestBridge is the name of a bridge that leads nowhere. Each host makes the bridge when a VM is on
+// it.
 const TestBridge = "colod-test"
 
 // ScopeMAC returns a key that two network cards must not share. Any other two bridges may lead to
 // one network, so only TestBridge has addresses of its own. A restored VM can thus keep its
-// original's.
+// original's MAC address.
 func ScopeMAC(bridge string, mac net.HardwareAddr) string {
 	if bridge == TestBridge {
 		return mac.String() + " on " + TestBridge

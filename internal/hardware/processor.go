@@ -3,7 +3,7 @@ package hardware
 import "strings"
 
 // LacksFeatures is part of the refusal of a host whose processor cannot run a VM. Other hosts look
-// for it.
+// for this text.
 const LacksFeatures = "its CPU lacks "
 
 // VendorRisk says why a host of the other vendor is refused. KVM gives each copy its host's vendor,

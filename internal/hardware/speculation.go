@@ -35,8 +35,8 @@ func IsNeeded(flag string, hasTSX bool) bool {
 	return flag != "fb-clear" && flag != "rfds-clear" && (flag != "taa-no" || hasTSX)
 }
 
-// PickSpeculationFlags returns those of a host's flags that a new VM should get. The argument has
-// the properties of QEMU's processor model max.
+// PickSpeculationFlags returns those flags of a host's processor that a new VM should get. The
+// argument has the properties of QEMU's processor model max.
 func PickSpeculationFlags(properties map[string]any) []string {
 	flags := slices.Clone(controls)
 	if properties["vendor"] == "GenuineIntel" {

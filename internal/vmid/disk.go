@@ -14,7 +14,7 @@ var addedName = lazyre.New(`-disk[0-9]+-[a-z2-7]{6}\.qcow2$`)
 // FindDisk returns the index among the paths now of the disk that had the index i among the paths
 // then; -1 if the VM no longer has it. Names decide where they can, because indices change when a
 // disk is removed. But other hosts may have other names for the same disks, and "" is an unknown
-// one.
+// name.
 func FindDisk(then []string, i int, now []string) int {
 	find := func(paths []string, path string) int {
 		named := func(p string) bool { return p != "" && filepath.Base(p) == filepath.Base(path) }

@@ -12,10 +12,10 @@ type VMIdentity struct {
 	// ID is random. It is the same on all hosts, and a VM that is restored under its name keeps it.
 	ID string `json:"id"`
 	// Marks are the random names that this site has given the VM. Usually ID is the only one. Hosts
-	// that have not met yet each make one, and a restored VM has none of the site that it came
-	// from.
+	// that have not met yet each make a mark, and a restored VM has no mark of the site that it
+	// came from.
 	Marks []string `json:"marks"`
-	// Since is when the VM replaced a deleted one with its name. What is older is not this VM's.
+	// Since is when the VM replaced a deleted VM with its name. What is older is not this VM's.
 	Since time.Time `json:"since,omitzero"`
 	// Restored is when this site got the VM from a backup.
 	Restored time.Time `json:"restored,omitzero"`

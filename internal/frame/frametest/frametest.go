@@ -1,5 +1,5 @@
-// Package frametest builds guest frames for tests, byte by byte and independently of package frame:
-// virtio-net header, Ethernet, tags, IP, and TCP, UDP, ICMP or ARP, with complete or partial
+// Package frametest builds a VM's frames for tests, byte by byte and independently of package
+// frame: virtio-net header, Ethernet, tags, IP, and TCP, UDP, ICMP or ARP, with complete or partial
 // checksums.
 package frametest
 

@@ -1,4 +1,4 @@
-// Package diskspace finds file systems that the guests' images are about to fill.
+// Package diskspace finds file systems that the VMs' images are about to fill.
 package diskspace
 
 import (
@@ -15,7 +15,7 @@ import (
 // reserve is for what grows beside the images: overlays, metadata and copies on write.
 const reserve = 1 << 30
 
-// FileSystem holds images of guests, or state_dir.
+// FileSystem is a file system that holds images of VMs, or state_dir.
 type FileSystem struct {
 	Path       string // of the first file or directory found on it
 	Size, Free uint64

@@ -15,15 +15,17 @@ import (
 
 // This file keeps a host's connection tracking from harming a VM that returns to it.
 //
-// The host remembers the sequence numbers of the VM's connections for five days. They have moved on
-// elsewhere, so Linux calls each packet invalid (tcp_in_window), and many firewalls drop those.
+// The host remembers the sequence numbers of the VM's connections for five days. Those numbers have
+// moved on at another host, so Linux calls each packet invalid (tcp_in_window), and many firewalls
+// drop invalid packets.
 
 // beLiberal is IP_CT_TCP_FLAG_BE_LIBERAL, which Linux gives to each connection whose beginning it
 // has not seen.
 const beLiberal = 0x08
 
 // ForgetSequences stops the check of sequence numbers for the TCP connections that pass through the
-// calling thread's network namespace now. Later ones, and the host's own, are checked as before.
+// calling thread's network namespace now. Later connections, and the host's own, are checked as
+// before.
 //
 // An entry does not say which port it came by, and a VM may route for any address. So this covers
 // other VMs too, and it deletes nothing: a firewall may accept a connection only for its entry.

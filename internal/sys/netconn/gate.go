@@ -116,7 +116,7 @@ func (c *gatedConn) Close() error {
 
 type guestKey struct{}
 
-// GuestContext keeps the guest of a connection in its context, for http.Server.ConnContext.
+// GuestContext keeps a connection's Guest in its context, for http.Server.ConnContext.
 func GuestContext(ctx context.Context, conn net.Conn) context.Context {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
@@ -127,7 +127,7 @@ func GuestContext(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// WithGuest keeps a guest in a context.
+// WithGuest keeps a Guest in a context.
 func WithGuest(ctx context.Context, g *Guest) context.Context {
 	return context.WithValue(ctx, guestKey{}, g)
 }

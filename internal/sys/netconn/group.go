@@ -15,7 +15,7 @@ import (
 var ErrCut = errors.New("cut")
 
 // Group is a set of connections that end together, with the goroutines that serve them. It is the
-// fence between QEMU and another node: Cut frees a QEMU that waits for a node that froze.
+// barrier between QEMU and another host: Cut frees a QEMU that waits for a host that froze.
 type Group struct {
 	// CloseEnd closes a connection when the group ends, for the given reason. If it returns true,
 	// the connection can still be read, and is closed when all goroutines have returned. The
@@ -152,7 +152,7 @@ func (g *Group) End(why error) {
 }
 
 // Cut ends the group and returns when everything is closed, dropping what is under way. It does not
-// depend on the other node being alive. It may be called more than once, but not from OnEnd or a
+// depend on the other host being alive. It may be called more than once, but not from OnEnd or a
 // goroutine of the group.
 func (g *Group) Cut() {
 	g.End(ErrCut)

@@ -28,8 +28,8 @@ func Heirs(pid int) ([]int, error) {
 	return heirs, nil
 }
 
-// Prompt makes a heir an ordinary thread with colod's Niceness: it works for as long as a guest
-// waits for it, and virtual CPUs must not keep it waiting.
+// Prompt makes a thread that Heirs has found an ordinary thread with colod's Niceness. A VM waits
+// for as long as that thread works, so virtual CPUs must not delay the thread.
 func Prompt(tid int) error {
 	a, err := unix.SchedGetAttr(tid, 0)
 	if err == nil && a.Policy == unix.SCHED_BATCH {

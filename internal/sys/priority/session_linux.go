@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SessionNiceness is that of a process's session. Linux gives each session an equal share of the
-// processors, whatever the niceness of its threads, which counts among them alone (sched(7), "The
-// autogroup feature"): a VM has a session of its own, so without this nothing comes before its
-// virtual CPUs. More than this takes the processor from a guest for each frame; measured in the
-// lab, two emulated guests on two processors: at 0 threads of colod waited up to 20 ms for a
-// virtual CPU's turn to end, at -10 redis served 6 to 11 % fewer requests, at -4 as many
+// SessionNiceness is the niceness of a process's session. Linux gives each session an equal share
+// of the processors, and a thread's niceness counts only within its session (sched(7), "The
+// autogroup feature"). QEMU has a session of its own, so without this setting no thread comes
+// before its virtual CPUs. A higher priority takes the processor from a VM for each frame. Measured
+// in the lab, with two emulating QEMUs on two processors: at 0 threads of colod waited up to 20 ms
+// for a virtual CPU's turn to end, at -10 redis served 6 to 11 % fewer requests, and at -4 no fewer
 // (docs/decisions/README.md).
 const SessionNiceness = -4
 

@@ -21,7 +21,7 @@ func procWith(info, arc string) fstest.MapFS {
 	return proc
 }
 
-// TestHostMemory: what ZFS caches above its minimum is free for guests.
+// TestHostMemory: what ZFS caches above its minimum is free for VMs.
 func TestHostMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		info, arc string

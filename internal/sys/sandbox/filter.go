@@ -5,8 +5,7 @@ import (
 	"syscall"
 )
 
-// forbidden are system calls that no guest's QEMU needs, by their numbers on x86-64. Their error is
-// EPERM.
+// forbidden are system calls that no QEMU needs, by their numbers on x86-64. Their error is EPERM.
 var forbidden = []uint32{
 	// Files that Landlock knows only when they are opened.
 	76,           // truncate

@@ -1,15 +1,15 @@
 // Package sandbox starts a program that reaches only the files, and makes only the system calls,
-// that it needs. colod starts each guest's QEMU like that: who breaks out of a guest finds nothing
-// of other guests, of colod or of other hosts.
+// that it needs. colod starts each QEMU like that, so an attacker who breaks out of a VM finds
+// nothing of other VMs, of colod or of other hosts.
 //
-// A user or a namespace of its own for each guest would need rights that colod does not have. What
-// any process may take away from itself is enough (docs/decisions/README.md):
-// Landlock for files, and a filter of system calls for what Landlock does not know, such as
-// truncate(2) before Linux 6.2, changes of modes, signals and addresses of sockets.
+// A user or a namespace of its own for each QEMU would need rights that colod does not have. What
+// any process may take away from itself is enough (docs/decisions/README.md): Landlock for files,
+// and a filter of system calls for what Landlock does not know, such as truncate(2) before Linux
+// 6.2, changes of modes, signals and addresses of sockets.
 //
 // The limits have to be set between fork and exec, and the filter names its own process. Go runs no
-// code there, so [Command] starts the present program once more, which becomes the other one after
-// it has set them, in this package's init.
+// code there, so [Command] starts the present program once more, which sets the limits in this
+// package's init, and then becomes the other program.
 package sandbox
 
 import (

@@ -1,6 +1,5 @@
-// Package termsafe makes strings of foreign origin harmless on a terminal:
-// names, reasons and bytes of guests may hold sequences that move the cursor,
-// change the title, or turn text around.
+// Package termsafe makes strings of foreign origin harmless on a terminal: names, reasons and bytes
+// from VMs may hold sequences that move the cursor, change the title, or turn text around.
 package termsafe
 
 import (
@@ -55,8 +54,8 @@ func Line(s string) string {
 // Longest is the length in bytes to which Foreign cuts.
 const Longest = 1000
 
-// Foreign is what another party has said, such as a guest's agent, QEMU or another node, as a part
-// of a sentence of ours: on one line, and no longer than Longest.
+// Foreign returns a text from another party, such as a guest agent, QEMU or another host, for use
+// in a sentence of colod: on one line, and no longer than Longest.
 func Foreign(s string) string { return short(Line(short(s, Longest)), Longest) }
 
 // Text is Line for text that may have several lines, such as errors that commands print. What is
