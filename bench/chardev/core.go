@@ -9,6 +9,8 @@ import (
 	"colod/internal/frame"
 )
 
+// This file gives the frames of both copies to the comparison, and collects those that it releases.
+
 // item is a released frame on its way out: the last bytes of its memory, framing included.
 type item struct {
 	s    *slot
@@ -31,7 +33,7 @@ type Stats struct {
 	Gone               uint64 // repetitions of what was not kept any more
 }
 
-// source is the byte stream of one guest and the chunk that it is read to.
+// source is the byte stream of one copy of the VM, and the chunk that it is read into.
 type source struct {
 	*reader
 	ch *chunk
@@ -153,7 +155,7 @@ func (c *core) lend(ch *chunk, from, to, vnet int, now int64) *slot {
 	return s
 }
 
-// primary takes a frame of the primary's guest.
+// primary takes a frame that the primary has sent.
 func (c *core) primary(now int64, b []byte, vnet int) {
 	c.fromPrimary(now, c.frame(b, vnet, now), vnet)
 }
@@ -180,11 +182,11 @@ func (c *core) fromPrimary(now int64, s *slot, vnet int) {
 	c.eng.Primary(now, &s.Frame)
 }
 
-// secondary takes a frame of the secondary's guest.
+// secondary takes a frame that the secondary has sent.
 func (c *core) secondary(now int64, b []byte, vnet int) { c.fromSecondary(now, c.frame(b, vnet, now)) }
 
-// follow takes the frame ch.mem[from:to] of the secondary's guest, as it was read. pass belongs
-// behind the last one.
+// follow takes the secondary's frame ch.mem[from:to], as it was read. Call pass after the last
+// frame.
 func (c *core) follow(now int64, ch *chunk, from, to, vnet int) {
 	if c.last != nil && (vnet == 0 || plain(ch.mem[from:])) && c.last.joins(ch.mem[from+vnet:to]) {
 		c.stats.Secondary++
@@ -371,8 +373,8 @@ func (c *core) forget() {
 	}
 }
 
-// checkpoint says that both guests are one: the primary's frames are released, the secondary's
-// dropped.
+// checkpoint says that both copies are equal again: the primary's frames are released, the
+// secondary's dropped.
 func (c *core) checkpoint(now int64) {
 	c.stats.Checkpoints++
 	c.wanted = false

@@ -1,5 +1,5 @@
-// Package chardev is a drop-in for QEMU's colo-compare object: it takes the frames of both guests
-// from two stream sockets in QEMU's framing, releases the primary's to a third, and reports
+// Package chardev is a drop-in for QEMU's colo-compare object: it takes the frames of both copies
+// of a VM from two stream sockets in QEMU's framing, releases the primary's to a third, and reports
 // divergences on a fourth.
 //
 // It runs compare.Describer and compare.Engine in one process, on one thread with one poll loop.

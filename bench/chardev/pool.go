@@ -2,6 +2,8 @@ package chardev
 
 import "colod/compare"
 
+// This file manages the memory into which frames are read, and which the comparison borrows.
+
 const (
 	headroom  = 8  // in front of each frame: room for the longest framing
 	lead      = 64 // in front of what is read into a chunk: a virtio-net header and that room for the first frame

@@ -322,7 +322,7 @@ func (s *server) notified(now int64) error {
 		if string(b) != coloCheckpoint {
 			continue
 		}
-		// What both guests sent before they were stopped may still lie in the sockets.
+		// What both copies sent before they were paused may still be in the sockets.
 		for _, i := range [2]int{1, 0} {
 			for {
 				n, err := s.read(now, i)

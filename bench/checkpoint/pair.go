@@ -18,6 +18,9 @@ import (
 	"colod/qmp/relay"
 )
 
+// This file runs a primary and a secondary in COLO, with colod's relays between them, and takes
+// their checkpoints.
+
 // channel is how the state goes from one QEMU to the other.
 type channel struct {
 	name  string
@@ -31,7 +34,7 @@ const (
 
 var channels = []channel{{name: ownUnix}, {name: differences, relay: true}}
 
-// host is the lab's two nodes with a guest on node a that keeps memory changing.
+// host stands for the lab's two hosts, with a VM on host a that keeps changing its memory.
 type host struct {
 	t       *rig.TB
 	lab     *lab.Lab
@@ -47,8 +50,9 @@ const (
 	bootTime = 3 * time.Minute // under TCG, on a busy machine
 )
 
-// newHost makes the guests' taps, and boots a guest with further arguments of its kernel, until it
-// has said that it is ready. The guest may have more than others, which change arranges.
+// newHost makes the taps of both copies, boots a VM with further arguments for its kernel, and
+// waits until the VM has printed that it is ready. With change, the caller can add to QEMU's
+// configuration.
 func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMConfig)) *host {
 	h := &host{t: t, lab: l}
 	var err error
@@ -85,7 +89,7 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMCo
 	return h
 }
 
-// await waits for what the guest says on its console.
+// await waits until the VM prints text on its console.
 func (h *host) await(text string) {
 	var said []byte
 	err := bounded.PollFor(h.t.Context(), bootTime, 50*time.Millisecond, func() (bool, error) {
@@ -123,7 +127,7 @@ func end(v *qmp.VM) error {
 	return err
 }
 
-// protection is a pair in COLO over one channel.
+// protection is a primary and a secondary in COLO over one channel.
 type protection struct {
 	h       *host
 	ch      channel
@@ -132,7 +136,7 @@ type protection struct {
 	records chan relay.Checkpoint
 }
 
-// protect starts a secondary on node b and COLO over ch.
+// protect starts a secondary on host b and COLO over ch.
 func (h *host) protect(t *rig.TB, ch channel) *protection {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -152,7 +156,7 @@ func (h *host) protect(t *rig.TB, ch channel) *protection {
 	return p
 }
 
-// wire makes a connection between the nodes.
+// wire makes a connection between the hosts.
 func (h *host) wire(ctx context.Context) (a, b net.Conn, err error) {
 	var l net.Listener
 	if err := h.lab.In(lab.NodeB, func() (err error) { l, err = net.Listen("tcp", lab.NodeBIPv4+":0"); return err }); err != nil {
@@ -171,7 +175,7 @@ func (h *host) wire(ctx context.Context) (a, b net.Conn, err error) {
 	return a, b, err
 }
 
-// join makes the relays of both nodes, over TCP on the wire between them.
+// join makes the relays of both hosts, over TCP on the wire between them.
 func (p *protection) join(t *rig.TB, ctx context.Context, in, out string) {
 	a, b, err := p.h.wire(ctx)
 	t.Must(err)
@@ -221,7 +225,7 @@ func (p *protection) checkpoint(ctx context.Context) (s sample, err error) {
 		return s, err
 	}
 	select {
-	case s.relay = <-p.records: // told before the guest goes on
+	case s.relay = <-p.records: // reported before the VM resumes
 	case <-ctx.Done():
 		err = errors.New("the relay did not tell of a checkpoint")
 	}

@@ -90,7 +90,7 @@ func measureWork(t *rig.TB, o rig.Options, l *lab.Lab, w guest.Work, res *report
 	res.AtMost(fmt.Sprintf("stop time, %s, %s", title, differences), wantedPause[w.Name], f.Median, "ms")
 }
 
-// equip gives a guest the software that its work needs, and memory for that.
+// equip gives a VM the software that its work needs, and memory for that.
 func equip(t *rig.TB, cfg *qmp.VMConfig, software string, log func(string, ...any)) {
 	if software == "" {
 		return

@@ -10,6 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file feeds a trace of frames to a comparator, and plays the checkpoints that it asks for.
+
 // outcome is what one comparator did with one trace.
 type outcome struct {
 	frames      int64 // of the primary, fed
@@ -32,7 +34,7 @@ const (
 	gone = 400 * time.Millisecond
 )
 
-// feeder plays both guests and the network to a comparator.
+// feeder plays both copies of a VM and the network to a comparator.
 type feeder struct {
 	p   *peer
 	t   *trace
@@ -173,7 +175,7 @@ func (f *feeder) limit(side int) int {
 	return s.ends[n-1]
 }
 
-// want starts a checkpoint: both guests run on to where they have said the same, and stop.
+// want starts a checkpoint: both copies run on until they have sent the same bytes, and then stop.
 func (f *feeder) want() {
 	if f.pending {
 		return
@@ -187,7 +189,7 @@ func (f *feeder) want() {
 	}
 }
 
-// settled says that both guests have got to where the checkpoint is done.
+// settled reports whether both copies have reached the place where the checkpoint is taken.
 func (f *feeder) settled() bool {
 	for i := range f.t.side {
 		s := &f.t.side[i]

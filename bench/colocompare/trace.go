@@ -12,8 +12,8 @@ const (
 	firstPort = 20000 // of the clients: flow i has port firstPort+i
 	firstSeq  = 1000
 	firstAck  = 5000
-	// block is how many frames of the primary lie between two moments at which both guests have
-	// said the same: there a checkpoint may be done.
+	// block is how many frames of the primary lie between two moments at which both copies have
+	// sent the same bytes: there a checkpoint may be done.
 	block = 256
 )
 
@@ -24,12 +24,12 @@ const (
 	offL4    = 34
 )
 
-// trace is what both guests say. All of it is legal: two guests that are alike may say it, so that
-// every checkpoint asked for is a false one.
+// trace is what both copies of a VM send. All of it is legal: two equal copies may send it, so
+// every checkpoint that a comparator asks for is a false one.
 type trace struct {
 	name, about string
 	udp, acks   bool
-	repeats     bool  // guests repeat segments
+	repeats     bool  // the copies repeat segments
 	flows, size int   // bytes of payload in a frame of the primary
 	window      int64 // units that may be under way; a unit is a byte of payload, or one that is acknowledged
 	lag         int64 // units by which the secondary is behind
@@ -39,7 +39,7 @@ type trace struct {
 	said        [2]int64 // while it is made
 }
 
-// stream is one guest's frames in QEMU's framing.
+// stream is one copy's frames in QEMU's framing.
 type stream struct {
 	wire   []byte
 	ends   []int   // where frame i ends in wire
@@ -75,7 +75,7 @@ func (t *trace) add(side int, s segment, said int) {
 	st := &t.side[side]
 	guest, client := frametest.A("192.0.2.10:80"), frametest.A("198.51.100.1:1")
 	client.Port = uint16(firstPort + s.flow)
-	link := frametest.Link{ID: uint16(len(st.ends)*2 + side*12345)} // drawn by each guest for itself
+	link := frametest.Link{ID: uint16(len(st.ends)*2 + side*12345)} // drawn by each copy for itself
 	var b []byte
 	at := 0
 	switch {

@@ -31,7 +31,7 @@ import (
 // stands in for QEMU, would wake each other without a thread ever going to sleep. The process is
 // told what to do over its standard input, in JSON.
 
-// Settings are those of a node's process.
+// Settings configure the process that runs one host's data path.
 type Settings struct {
 	Side string // a or b
 	Dir  string // of the path's file
@@ -47,7 +47,7 @@ type Moment struct {
 	At time.Time
 }
 
-// Node is the process's service. Its methods are those of net/rpc.
+// Node is the service of a host's process. Its methods are those of net/rpc.
 type Node struct {
 	side string
 	px   *proxy.Proxy
@@ -63,7 +63,7 @@ type Node struct {
 	ended  chan struct{} // closed at the end of the process's standard input
 }
 
-// NodeMain is a node's process; it ends with its standard input.
+// NodeMain is the main function of a host's process, which ends with its standard input.
 func NodeMain(args []string, stderr io.Writer) int {
 	fs := flag.NewFlagSet("datapath-node", flag.ContinueOnError)
 	fs.SetOutput(stderr)
@@ -263,14 +263,14 @@ func (n *Node) Faults(_ None, texts *[]string) error {
 	return nil
 }
 
-// remote is a node's process.
+// remote is a host's process, as the benchmark calls it.
 type remote struct {
 	t   *rig.TB
 	rpc *rpc.Client
 	cmd *exec.Cmd
 }
 
-// start starts a node's process in the namespace.
+// start starts a host's process in the namespace.
 func start(t *rig.TB, host *netnstest.NS, args ...string) *remote {
 	self, err := os.Executable()
 	t.Must(err)

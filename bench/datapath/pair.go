@@ -1,4 +1,4 @@
-// Package datapath measures the data path without virtual machines: two stand-ins for a guest
+// Package datapath measures the data path without virtual machines: two stand-ins for a VM's copies
 // (network stacks of their own behind real taps, running the same servers), two proxies, real TLS
 // between them, and a client.
 package datapath
@@ -34,7 +34,7 @@ const (
 	hold = 3 * time.Second
 )
 
-// Mode is what stands between client and guest.
+// Mode is what stands between client and VM.
 type Mode uint8
 
 const (
@@ -43,7 +43,7 @@ const (
 	// Alone: the proxy takes the output and releases it at once: reading, parsing and sending,
 	// nothing else.
 	Alone
-	// LockStep: the output is compared with the second guest's.
+	// LockStep: the output is compared with the secondary's.
 	LockStep
 )
 
@@ -98,8 +98,8 @@ func New(t *rig.TB, o Options) *Pair {
 		cancel()
 		go p.faults(p.node[i])
 		netnstest.NewVM(host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC, Addrs: []string{guestIP + "/24"}})
-		// What a copied state would bring along: the second guest's questions for its neighbours
-		// stay unanswered.
+		// What a copied state would bring along: the secondary's questions for its neighbours stay
+		// unanswered.
 		neighbour(t, p.guest[i], netnstest.GuestDevice, "192.0.2.1", p.client.Device("eth0").Attrs().HardwareAddr.String())
 		p.serve(i)
 	}
@@ -121,7 +121,7 @@ func neighbour(t *rig.TB, ns *netnstest.NS, dev, ip, mac string) {
 	t.Must(err)
 }
 
-// serve starts the servers of guest i.
+// serve starts the servers of copy i.
 func (p *Pair) serve(i int) {
 	self, err := os.Executable()
 	p.t.Must(err)
@@ -170,7 +170,7 @@ func (p *Pair) ctx() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.t.Context(), 20*time.Second)
 }
 
-// Enter brings the pair into a mode.
+// Enter brings both data paths into a mode.
 func (p *Pair) Enter(m Mode) {
 	ctx, cancel := p.ctx()
 	defer cancel()
@@ -232,7 +232,7 @@ type Sample struct {
 	StatsA proxy.Stats // of this load; gauges are those of its end
 }
 
-// Load runs a load in the present mode. An error means that the sample is void; the pair has to
+// Load runs a load in the present mode. An error means that the sample is void; the caller has to
 // Enter a mode again.
 func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 	self, err := os.Executable()
@@ -304,7 +304,7 @@ func (p *Pair) shape(line int) {
 	}
 }
 
-// own is the CPU time of this process and of the servers in each guest.
+// own is the CPU time of this process and of the servers in each copy.
 func (p *Pair) own() (self time.Duration, servers [2]time.Duration) {
 	var ru unix.Rusage
 	p.t.Must(unix.Getrusage(unix.RUSAGE_SELF, &ru))

@@ -74,7 +74,7 @@ func makePlan(o rig.Options) (plan, error) {
 
 func (p plan) has(load string) bool { return slices.Contains(p.loads, load) }
 
-// runner measures one lab after the other: two processors carry only one pair.
+// runner measures one lab after the other: two processors carry only one protected VM.
 type runner struct {
 	rig.Options
 	plan

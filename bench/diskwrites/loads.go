@@ -142,8 +142,8 @@ func (w *writer) measureBulk(title string, off, size int64, cached bool) {
 	w.record(title, longestWait, rig.LongestWait(p.Stop(w.t)))
 }
 
-// measureReprotection kills the primary's VM under writes that go on until the pair is protected
-// again. None of them may be lost.
+// measureReprotection kills the primary's QEMU under writes that go on until the VM is protected
+// again. No write may be lost.
 func (w *writer) measureReprotection() {
 	const batch = 128
 	w.scatter(w.choose(4*batch, batch), atOnce)

@@ -29,7 +29,7 @@ type subject struct {
 	system string
 	lab    *lab.Lab
 	chain  *qemucolo.Chain // of the systems with QEMU's own COLO
-	status *lab.Status     // of colod's pair, when it last became protected
+	status *lab.Status     // colod's status of the VM, when it last became protected
 }
 
 // boot returns when the VM serves and, unless it is native, is protected.
@@ -73,7 +73,7 @@ func runStep(t *rig.TB, step func(context.Context) error) time.Duration {
 	return time.Since(began)
 }
 
-// awaitProtected returns when colod's pair is protected in a generation after the given one.
+// awaitProtected returns when colod protects the VM in a generation after the given one.
 func (s *subject) awaitProtected(t *rig.TB, after uint64) {
 	runStep(t, func(ctx context.Context) error {
 		return bounded.Poll(ctx, 50*time.Millisecond, func() (bool, error) {
@@ -89,8 +89,8 @@ func (s *subject) awaitProtected(t *rig.TB, after uint64) {
 
 func (s *subject) daemon() *api.Client { return api.NewClient(s.lab.Socket(s.status.Speaker)) }
 
-// checkpoint takes one, and returns how long it took. It fails if the protection was interrupted:
-// the figures would be those of an unprotected VM.
+// checkpoint takes a checkpoint, and returns how long it took. It fails if the protection was
+// interrupted: the figures would be those of an unprotected VM.
 func (s *subject) checkpoint(t *rig.TB) (took time.Duration) {
 	switch s.system {
 	case native:

@@ -1,5 +1,5 @@
 // Package load is the servers and clients of the data path's benchmarks. Servers answer with the
-// same bytes whoever runs them, as the two guests of a pair must.
+// same bytes whoever runs them, as the two copies of a VM must.
 package load
 
 import (
@@ -59,7 +59,7 @@ func Serve(ip string) error {
 		return err
 	}
 	go http.Serve(hl, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header()["Date"] = nil // the guests' clocks are not under test
+		w.Header()["Date"] = nil // the copies' clocks are not under test
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Write(bulk[:httpReply])
 	}))

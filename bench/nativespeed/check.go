@@ -17,10 +17,12 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file compares the model's pauses with those of a real protected VM.
+
 // writeRate, in bytes per second, is slow enough for an emulated VM to keep it.
 const writeRate = 20 * mib
 
-// pacedWriter fills new memory at writeRate with bytes that do not compress, as the lab's guest
+// pacedWriter fills new memory at writeRate with bytes that do not compress, as the lab's VM
 // does.
 type pacedWriter struct{ clock time.Duration }
 
@@ -42,15 +44,15 @@ func (w *pacedWriter) copyPages(m *memory, onlySamples bool) {
 	}
 }
 
-// checkModel gives a real pair and a modelled one the same load, whose speed does not depend on the
-// emulator. The real one sends whole pages, because its digests would find them, and the model has
-// none.
+// checkModel gives a real protected VM and a modelled one the same load, whose speed does not
+// depend on the emulator. The real VM sends whole pages, because its digests would find them, and
+// the model has no digests.
 func (r *runner) checkModel(t *rig.TB) {
 	t.Must(vmlab.Sweep(t.Context(), r.Log))
 	l, err := vmlab.Up(t, lab.Options{Program: vmlab.Program(t), Defaults: true, Memory: "512M", Differences: "0M", Timeout: 3 * time.Second})
 	t.Must(err)
 	length := r.EachOr(8*time.Second, time.Second)
-	length = min(length, 15*time.Second) // more does not fit into the guest
+	length = min(length, 15*time.Second) // more does not fit into the VM
 	for i, gbit := range links {
 		title := fmt.Sprintf("A VM that writes %d MiB/s, %.0f Gbit/s", writeRate/mib, gbit)
 		undo, err := l.SlowWire(t.Context(), fmt.Sprintf("%.0fgbit", gbit))
@@ -78,7 +80,7 @@ func (r *runner) checkModel(t *rig.TB) {
 	}
 }
 
-// recordWrite returns the checkpoints during which the guest wrote a file, and how long that took.
+// recordWrite returns the checkpoints during which the VM wrote a file, and how long that took.
 func recordWrite(t *rig.TB, l *lab.Lab, f client.File, length time.Duration) (records []api.CheckpointRecord, took time.Duration) {
 	t.Must(l.AwaitState(t.Context(), "protected"))
 	for range 3 { // the controller forgets the last load

@@ -10,8 +10,10 @@ import (
 	"colod/qmp/relay/differ"
 )
 
-// Times in ms per MiB. The processor times are from profiles of a pair on an AMD EPYC with QEMU
-// 7.2, in checkpoints of 24 MiB.
+// This file computes how long a checkpoint pauses the modelled VM.
+
+// Times in ms per MiB. The processor times are from profiles of a protected VM on an AMD EPYC with
+// QEMU 7.2, in checkpoints of 24 MiB.
 const (
 	qemuWrites  = 0.45 // the primary's QEMU finds changed pages, and writes them to a socket
 	qemuReads   = 0.47 // the secondary's QEMU reads them into its cache

@@ -27,8 +27,8 @@ const (
 	nearEnough = 500 * time.Microsecond
 )
 
-// pair is a modelled pair of hosts that protects the program. Several watch one run of it, because
-// the program's clock does not count their pauses.
+// pair models two hosts that protect the program. Several such models watch one run of the program,
+// because its clock does not count their pauses.
 type pair struct {
 	system     string
 	gbit       float64
@@ -137,8 +137,8 @@ func sum(all []time.Duration) (total time.Duration) {
 	return total
 }
 
-// protect runs a program for a length of its own time, in the turns that the pairs' controllers
-// choose. A pair that has had no checkpoint by then gets one.
+// protect runs a program for a length of its own time, in the turns that the models' controllers
+// choose. A model that has had no checkpoint by then gets one.
 func protect(prog program, length time.Duration, pairs ...*pair) {
 	m := newMemory()
 	clock := prog.runUntil(0)

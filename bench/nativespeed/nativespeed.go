@@ -29,7 +29,7 @@ const (
 	measured, modelled = "real pair", "model"
 )
 
-// checkCase compares the model with a real pair.
+// checkCase compares the model with a real protected VM.
 const checkCase = "real-pair"
 
 // links are the rates between the hosts, in Gbit/s.

@@ -2,10 +2,9 @@
 // docs/COLO-FT.txt and docs/colo-proxy.txt set it up, in the lab's hosts. Nothing of colod is in
 // its way but the code that speaks to the monitors.
 //
-// Primary: filter-mirror copies what the guest receives to the other node; filter-redirector hands
-// what it sends to colo-compare, and takes what that releases. Secondary: two redirectors give the
-// guest the mirrored input and take its output away; filter-rewriter moves its TCP sequence
-// numbers.
+// Primary: filter-mirror copies what the VM receives to the other host; filter-redirector hands
+// what it sends to colo-compare, and takes what that releases. Secondary: two redirectors give that
+// copy the mirrored input and take its output away; filter-rewriter moves its TCP sequence numbers.
 package qemucolo
 
 import (
@@ -23,7 +22,7 @@ import (
 	"colod/qmp"
 )
 
-// Ports on the primary's node at which the secondary fetches input and delivers output.
+// Ports on the primary's host at which the secondary fetches input and delivers output.
 const (
 	portMirror  = 9003
 	portCompare = 9004
@@ -35,33 +34,33 @@ const portState = 9005
 // checkpointDelay is QEMU's own period of checkpoints in ms (its default).
 const checkpointDelay = 20000
 
-// announceRounds is how often QEMU announces a guest's address after a takeover (its default).
+// announceRounds is how often QEMU announces a VM's address after a takeover (its default).
 const announceRounds = 5
 
 // Options of a chain.
 type Options struct {
 	Memory int64 // bytes
-	SMP    int   // processors of the guest; 1
+	SMP    int   // processors of the VM; 1
 	// Disk, if not empty, is a raw image. It is not replicated: each side writes to a layer of its
 	// own.
 	Disk string
-	// OverTCP sends the state over the wire between the nodes, and not over a unix socket.
+	// OverTCP sends the VM's state over the wire between the hosts, and not over a unix socket.
 	OverTCP bool
-	// BeforeCopy, if not nil, is called when the guest serves, before it is copied.
+	// BeforeCopy, if not nil, is called when the VM serves, before it is copied.
 	BeforeCopy func()
 }
 
-// Chain is a pair of virtual machines on the lab's nodes a and b.
+// Chain is a VM's two QEMUs on the lab's hosts a and b.
 type Chain struct {
 	Primary, Secondary *qmp.VM
 	lab                *lab.Lab
 	dir                string
 }
 
-// tap is the guests' tap on either node.
+// tap is the VM's tap on either host.
 const tap = "vm0"
 
-// Start starts the guest on node a of a bare lab, and its copy on node b, and returns when they are
+// Start starts the VM on host a of a bare lab, and its copy on host b, and returns when they are
 // in COLO and compared. The caller closes it, also after an error.
 func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	c := &Chain{lab: l}
@@ -136,7 +135,7 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 	cfg := qmp.VMConfig{
 		Name: "peer", Accel: qmp.TCG, CPU: c.lab.CPU(), Memory: o.Memory, SMP: o.SMP, Kernel: kernel, Initrd: initrd, Append: cmdline,
 		Tap: tap, MAC: lab.GuestMAC, Args: chardevs, Reach: []string{qmp.ReachEverything}, // its COLO uses the network itself
-		RunDir: c.runDir(node), // below the node's directory, where the lab's faults look for its machine
+		RunDir: c.runDir(node), // below the host's directory, where the lab's faults look for its QEMU
 	}
 	if o.Disk != "" {
 		// With if=virtio, QEMU would put this disk behind the replicated ones.
@@ -164,7 +163,7 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 	if err != nil {
 		return nil, fmt.Errorf("start QEMU's COLO: node %s: %w", node, err)
 	}
-	_ = priority.Set(vm.PID(), 0) // as colod does with its guests, however the benchmark was started
+	_ = priority.Set(vm.PID(), 0) // as colod does with its QEMUs, however the benchmark was started
 	return vm, nil
 }
 
@@ -210,8 +209,8 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 	if err := c.Secondary.PrepareSecondaryAt(ctx, uri); err != nil {
 		return err
 	}
-	// QEMU announces a guest that takes over by itself; colod, which does that in its own way, has
-	// just turned it off.
+	// QEMU announces the VM's address by itself after a takeover; colod, which does that in its own
+	// way, has just turned it off.
 	if err := c.Secondary.Monitor().Run(ctx, "migrate-set-parameters", map[string]int{"announce-rounds": announceRounds}, nil); err != nil {
 		return err
 	}
@@ -234,8 +233,8 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 			return fmt.Errorf("add QEMU's %v: %w", o["qom-type"], err)
 		}
 	}
-	// A write of this parameter is a checkpoint as well: both guests stand at one point when the
-	// comparison begins.
+	// A write of this parameter is a checkpoint as well: both copies are equal when the comparison
+	// begins.
 	if err := m.Run(ctx, "migrate-set-parameters", map[string]int{"x-checkpoint-delay": checkpointDelay}, nil); err != nil {
 		return err
 	}
@@ -263,7 +262,7 @@ func (c *Chain) TakeOver(ctx context.Context) error {
 	return nil
 }
 
-// Close ends both machines and removes their taps and files.
+// Close ends both QEMUs and removes their taps and files.
 func (c *Chain) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 )
 
 // The lab's further disks are replicated with the graph of QEMU's docs/block-replication.txt. Both
-// nodes of a bare lab begin with equal images, and the guest does not write them before COLO runs.
+// hosts of a bare lab begin with equal images, and the VM does not write them before COLO runs.
 // So they need no mirror.
 
 // portDisks is that of the secondary's NBD server.
@@ -26,7 +26,7 @@ func openImage(name, format, path string) object {
 	return object{"driver": format, "node-name": name, "file": object{"driver": "file", "filename": path}}
 }
 
-// prepareDisks returns QEMU's arguments for the disks of a node. It makes the secondary's overlays.
+// prepareDisks returns QEMU's arguments for the disks of a host. It makes the secondary's overlays.
 func (c *Chain) prepareDisks(ctx context.Context, node string) (args []string, err error) {
 	for i, d := range c.lab.UnformattedDisks(node) {
 		top, child := nameNode("quorum", i), nameNode("image", i)

@@ -22,7 +22,7 @@ const probeEvery = 10 * time.Millisecond
 // Exchange is one request of a probe.
 type Exchange struct{ Sent, Answered time.Time }
 
-// Probe is a client that asks the guest's echo service again and again over one connection.
+// Probe is a client that asks the VM's echo service again and again over one connection.
 type Probe struct {
 	conn       net.Conn
 	rest       time.Duration // from an answer to the next request
@@ -110,8 +110,8 @@ func FindLongest(all []Exchange) (longest Exchange) {
 	return longest
 }
 
-// UntilFirstAfter are the exchanges up to the first one that was sent after a time. If a VM was
-// dead by then, they end with an answer of its successor.
+// UntilFirstAfter are the exchanges up to the first one that was sent after a time. If the primary
+// was dead by then, they end with an answer of the new primary.
 func UntilFirstAfter(all []Exchange, at time.Time) []Exchange {
 	for i, e := range all {
 		if e.Sent.After(at) {

@@ -22,6 +22,8 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file measures how long the VM's servers take to respond: web, redis and TLS.
+
 const (
 	equalPath      = "/static/16"
 	differingPath  = "/random?bytes=16"
@@ -33,7 +35,7 @@ const (
 	nearTrip, farTrip = 20 * time.Millisecond, 40 * time.Millisecond
 )
 
-// webClient asks the guest's web server.
+// webClient asks the VM's web server.
 type webClient struct {
 	*http.Transport
 	url string
@@ -91,7 +93,7 @@ func (c webClient) measureMedian(t *rig.TB, path string, n int) float64 {
 // timeAnswers records what n answers cost, and returns the client that has asked for them.
 func (s *subject) timeAnswers(t *rig.TB, add addFunc, path string, n int) webClient {
 	c := newWebClient(t, s.lab, "http", guest.PortHTTP)
-	c.measureMedian(t, path, n/5) // an emulated guest is slow until its code is translated
+	c.measureMedian(t, path, n/5) // an emulated VM is slow until its code is translated
 	finish := s.watchAnswers(t, add)
 	add(answerMS, c.measureMedian(t, path, n))
 	finish(n)

@@ -21,7 +21,7 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
-// diskChange is how much the guest writes to its disk before each change of roles.
+// diskChange is how much the VM writes to its disk before each change of roles.
 const diskChange = 16 * mib
 
 // The titles of the rows.
@@ -109,7 +109,7 @@ func diskRows() []row {
 	}
 }
 
-// measureResync changes the roles, and counts what the nodes read until the guest is protected
+// measureResync changes the roles, and counts what the hosts read until the VM is protected
 // again.
 func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status) error) {
 	f := s.newFile(guest.OnDisk)

@@ -67,7 +67,7 @@ func addDiskFiles(size int64) func(*rig.TB, *session, string) {
 	}
 }
 
-// newFile names a file whose bytes the guest has never had.
+// newFile names a file whose bytes the VM has never had.
 func (s *subject) newFile(place string) client.File {
 	s.files++
 	return client.File{Place: place, Number: s.files}

@@ -12,7 +12,7 @@ import (
 	"colod/bench/vmlab"
 )
 
-// programs are the two builds of colod. The guest always runs the current one.
+// programs are the two builds of colod. The VM always runs the current one.
 type programs struct {
 	current, base string // paths
 	baseName      string

@@ -12,7 +12,7 @@ import (
 
 const (
 	smallMemory = 256 * mib
-	// afterwards is how long the client goes on asking a guest that is protected again.
+	// afterwards is how long the client goes on asking a VM that is protected again.
 	afterwards = 300 * time.Millisecond
 	// detection is the default heartbeat.timeout.
 	detection = 250 * time.Millisecond
@@ -29,7 +29,7 @@ func lossTitle(memory, used int64, fault string) string {
 	return title
 }
 
-// lossRow loses the primary of a guest that has written so much of its memory, and waits for its
+// lossRow loses the primary of a VM that has written so much of its memory, and waits for its
 // protection.
 func lossRow(memory, used int64, fault string) row {
 	name := "loss-large"
@@ -92,8 +92,8 @@ func (s *subject) awaitTakeover(t *rig.TB, before *lab.Status) {
 	}))
 }
 
-// peerLossRow is what QEMU has of a lossRow. It cannot protect a guest again, so this is its first
-// protection. A small guest then loses its primary.
+// peerLossRow is the lossRow of QEMU's own COLO. That cannot protect a VM again, so the row
+// measures its first protection. A small VM then loses its primary.
 func peerLossRow(memory, used int64, fault string) row {
 	r := lossRow(memory, used, fault)
 	r.measure = func(t *rig.TB, s *subject, add addFunc) {

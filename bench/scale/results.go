@@ -59,7 +59,7 @@ type outcome struct {
 // results collects the outcomes of a run.
 type results struct {
 	programs programs
-	accel    string // of the guests
+	accel    string // the accelerator of the VMs
 	lines    []line // in the order of the plan
 	outcomes map[line]*outcome
 }

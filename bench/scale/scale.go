@@ -23,7 +23,7 @@ var Benchmark = rig.Benchmark{
 	Cases: caseNames, Run: run,
 }
 
-// system is what runs the guest.
+// system is what runs the VM.
 type system string
 
 // The systems, by the names that -system takes.
@@ -52,7 +52,7 @@ type row struct {
 // addFunc records values of a figure.
 type addFunc func(f figure, values ...float64)
 
-// session is one boot of a guest, in which some rows are measured in turns.
+// session is one boot of a VM, in which some rows are measured in turns.
 type session struct {
 	system  system
 	rounds  int
@@ -60,7 +60,7 @@ type session struct {
 	prepare func(t *rig.TB, s *session, dir string) // before the boot, with a directory that lasts for the run; may be nil
 	warmUp  func(t *rig.TB, s *subject)             // after each boot; may be nil
 	rows    []row
-	used    int64 // bytes of memory that the guest writes before QEMU's own COLO copies it
+	used    int64 // bytes of memory that the VM writes before QEMU's own COLO copies it
 	extra   bool  // it is not in the report, and runs only on request
 }
 

@@ -21,7 +21,7 @@ import (
 	"colod/qmp"
 )
 
-// subject is a guest that runs under one of the systems.
+// subject is a VM that runs under one of the systems.
 type subject struct {
 	system system
 	lab    *lab.Lab
@@ -29,7 +29,7 @@ type subject struct {
 	// firstCopyWait is a client's longest wait during the chain's first copy, in ms.
 	firstCopyWait float64
 	firstCopyTook time.Duration
-	files         uint64 // the highest number that a file of the guest has had
+	files         uint64 // the highest number that a file of the VM has had
 	filesRead     uint64
 	isSpent       bool // the next round needs a new boot
 }
@@ -39,7 +39,7 @@ const (
 	bootLimit = 5 * time.Minute
 )
 
-// boot starts a session's guest, and returns when it is protected. The wire is limited
+// boot starts a session's VM, and returns when it is protected. The wire is limited
 // only then: the first copy of a large disk is not what is measured.
 func (r *runner) boot(t *rig.TB, s session) *subject {
 	began := time.Now()
@@ -95,7 +95,7 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 	s.firstCopyWait = rig.LongestWait(p.Stop(t))
 }
 
-// wireBytes is what has crossed the wire between the nodes, in both directions. The kernel counts
+// wireBytes is what has crossed the wire between the hosts, in both directions. The kernel counts
 // it, so the figure does not depend on what a system says of itself.
 func (s *subject) wireBytes(t *rig.TB) (n uint64) {
 	t.Must(s.lab.In(lab.NodeA, func() error {
@@ -108,7 +108,7 @@ func (s *subject) wireBytes(t *rig.TB) (n uint64) {
 	return n
 }
 
-// awaitProtected returns the status as soon as the pair is protected in a generation after the
+// awaitProtected returns the status as soon as the VM is protected in a generation after the
 // given one.
 func (s *subject) awaitProtected(t *rig.TB, after uint64) (st *lab.Status) {
 	t.Must(bounded.Poll(t.Context(), 50*time.Millisecond, func() (bool, error) {

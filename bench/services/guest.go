@@ -20,7 +20,7 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// guest is the Debian with all servers, in a lab.
+// guest is a VM in a lab that runs Debian with all servers.
 type guest struct {
 	*lab.Lab
 	disk       string
@@ -32,7 +32,7 @@ type guest struct {
 	confirmations io.Reader
 }
 
-// bootGuest returns when all servers run, and the guest is protected if the system protects it.
+// bootGuest returns when all servers run, and the VM is protected if the system protects it.
 func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
 	began, g := time.Now(), &guest{disk: disk, system: system, logins: map[string]time.Duration{}}
 	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
@@ -127,7 +127,7 @@ func (g *guest) makeLogin(ctx context.Context, script string) *exec.Cmd {
 	return g.Command(ctx, lab.Client, slices.Concat([]string{"ssh"}, args, []string{"root@" + g.GuestIPv4(), script})...)
 }
 
-// awaitProtected returns when the pair is protected in a generation after the given one.
+// awaitProtected returns when the VM is protected in a generation after the given one.
 func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -143,7 +143,7 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 	return st
 }
 
-// findProcessor returns the thread that runs the primary's processor, or the unprotected guest's.
+// findProcessor returns the thread that runs the primary's processor, or the unprotected VM's.
 func (g *guest) findProcessor(t *rig.TB) processor {
 	node := lab.NodeA
 	if g.isProtected() {

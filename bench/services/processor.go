@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// processor is the thread of a guest's only vCPU, as the path of its schedstat file.
+// processor is the thread of a VM's only vCPU, as the path of its schedstat file.
 type processor string
 
 // findBusiestThread returns the thread, other than the main one, that has run longest. QEMU's
@@ -38,8 +38,9 @@ func (p processor) readTimes() (ran, queued time.Duration, err error) {
 	return ran, queued, err
 }
 
-// measureLoss returns for how long the guest was paused or had no work while a function ran. The
-// sum of the responses' waits is no such loss: while one waits, the guest serves its other clients.
+// measureLoss returns for how long the VM was paused or had no work while a function ran. The sum
+// of the responses' waits is no such loss: while one response waits, the VM serves its other
+// clients.
 func (p processor) measureLoss(f func()) (time.Duration, error) {
 	began := time.Now()
 	ranBefore, queuedBefore, err := p.readTimes()

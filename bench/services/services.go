@@ -74,7 +74,7 @@ func MeasureLoads(ctx context.Context, o rig.Options) ([]*report.Result, error) 
 type runner struct {
 	rig.Options
 	loads   []load
-	systems []string                 // that have a guest
+	systems []string                 // the systems that have a VM
 	sheets  map[string]*report.Sheet // by title
 }
 
@@ -149,7 +149,7 @@ func chooseSystems(o rig.Options) ([]string, error) {
 	return chosen, nil
 }
 
-// makeDisk returns the directory with the guest's disk. The first run makes it.
+// makeDisk returns the directory with the VM's disk. The first run makes it.
 func makeDisk(t *rig.TB) string {
 	top, err := exec.CommandContext(t.Context(), "git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
@@ -276,7 +276,7 @@ func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) float64 {
 		add(meanPause, "ms", "less", 1000*c.paused.Seconds()/float64(c.checkpoints))
 		add(meanLength, "ms", "less", 1000*(c.paused+c.ahead).Seconds()/float64(c.checkpoints))
 	}
-	if !l.paced { // else the guest waits for its clients by design
+	if !l.paced { // else the VM waits for its clients by design
 		add(lostEach, "ms", "less", 1000*lost.Seconds()/n)
 	}
 	t.Logf("%s, %s: %.0f operations, median %.1f ms, %d failed; %d checkpoints (%d for a difference), paused %s, lost %s", l.name, system, n,

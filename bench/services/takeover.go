@@ -21,7 +21,7 @@ const (
 	callsTakeovers = 3
 )
 
-// measureTakeovers kills the primary's VM under clients.
+// measureTakeovers kills the primary's QEMU under clients.
 func (r *runner) measureTakeovers(t *rig.TB, g *guest) {
 	for range r.RoundsOr(callsTakeovers, 1) {
 		r.measureTakeover(t, g, callsTitle, "sip", "postgresql")

@@ -42,7 +42,7 @@ func Sweep(ctx context.Context, log func(string, ...any)) error {
 	return nil
 }
 
-// Program is a colod binary that can run in the guest too: COLOD_PROGRAM, or one that is built
+// Program is a colod binary that can run in the VM too: COLOD_PROGRAM, or a binary that is built
 // here.
 func Program(t *rig.TB) string {
 	if p := os.Getenv("COLOD_PROGRAM"); p != "" {

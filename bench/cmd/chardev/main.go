@@ -1,5 +1,5 @@
-// Command chardev compares the frames of two guests in place of QEMU's colo-compare object; see
-// chardev -h.
+// Command chardev compares the frames of a VM's two copies in place of QEMU's colo-compare object;
+// see chardev -h.
 package main
 
 import (
