@@ -1,4 +1,4 @@
-// Package backup writes a running guest into image files, and reads them for a restore. It uses
+// Package backup writes a running VM into image files, and reads them for a restore. It uses
 // qemu-img, as the user who asks for it.
 package backup
 
@@ -32,7 +32,7 @@ type Options struct {
 	Replace  bool   // files that are there already, when the new ones are complete
 	Compress bool
 	Rate     int64 // bytes per second; 0: as fast as possible
-	NoCheck  bool  // do not compare the files with the guest's disks
+	NoCheck  bool  // do not compare the files with the VM's disks
 	NoFreeze bool
 	// Keep, if not 0, adds the backup to a series in the directory To, of which so many are kept.
 	Keep int
@@ -60,12 +60,12 @@ type Options struct {
 // Result is a backup that is complete.
 type Result struct {
 	Pair     string    `json:"pair"`
-	Node     string    `json:"node"`           // that ran the guest
+	Node     string    `json:"node"`           // the host that ran the VM
 	Time     time.Time `json:"time"`           // that the disks are of
-	Frozen   bool      `json:"frozen"`         // the guest's file systems were frozen at that time
+	Frozen   bool      `json:"frozen"`         // the VM's file systems were frozen at that time
 	Note     string    `json:"note,omitempty"` // why not
-	Compared bool      `json:"compared"`       // with the guest's disks, byte for byte
-	Read     int64     `json:"read"`           // bytes, from the guest's disks
+	Compared bool      `json:"compared"`       // the files were compared with the VM's disks, byte for byte
+	Read     int64     `json:"read"`           // bytes, from the VM's disks
 	Files    []File    `json:"files"`
 
 	ID        string   `json:"id"`
@@ -81,7 +81,7 @@ type Result struct {
 type File struct {
 	Disk  int    `json:"disk"`
 	Path  string `json:"path"`
-	Size  int64  `json:"size"`           // that the guest sees, bytes
+	Size  int64  `json:"size"`           // the size that the VM sees, in bytes
 	Bytes int64  `json:"bytes"`          // that the file takes
 	Base  string `json:"base,omitempty"` // image that the file needs
 }
@@ -170,7 +170,7 @@ func (o *Options) writeMember(ctx context.Context, c *api.Client, s *api.BackupS
 	return o.write(ctx, c, s)
 }
 
-// look finds what is wrong with the place before anything is asked of the guest.
+// look finds what is wrong with the place before anything is asked of the VM.
 func (o *Options) look() error {
 	if o.To == "-" {
 		return errors.New("a backup needs a file: it cannot be written to standard output")
@@ -370,7 +370,7 @@ func (o *Options) create(path string) (*os.File, error) {
 	if err := os.Remove(part(path)); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a command that was killed
 		return nil, err
 	}
-	// Nobody else reads a guest's disk.
+	// Nobody else reads a VM's disk.
 	f, err := os.OpenFile(part(path), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ import (
 
 const kib, mib = 1 << 10, 1 << 20
 
-// offer serves a raw disk as a guest's node does, until the end of the returned function.
+// offer serves a raw disk as a VM's host does, until the end of the returned function.
 func offer(t *testing.T, disk string) (source export, end func()) {
 	t.Helper()
 	need.Programs(t, "qemu-nbd")

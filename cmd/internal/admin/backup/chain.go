@@ -17,7 +17,7 @@ import (
 // layer is one file of a chain of backups, as its header describes it.
 type layer struct {
 	path     string
-	size     int64 // that the guest sees
+	size     int64 // the size that the VM sees
 	length   int64 // of the file
 	modified time.Time
 	mark     string
@@ -100,7 +100,7 @@ func (l *layer) isBaseOf(top *layer) bool {
 	return l.manifest != nil && top.manifest != nil && l.manifest.ID == top.manifest.Base && l.manifest.Disk == top.manifest.Disk
 }
 
-// nearby lists the files among which other backups of the same guest usually are: those beside
+// nearby lists the files among which other backups of the same VM usually are: those beside
 // path, and those of the same name in the directories beside its own.
 func nearby(path string) (all []string) {
 	dir := filepath.Dir(path)

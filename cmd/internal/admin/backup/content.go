@@ -21,6 +21,8 @@ import (
 	"colod/qmp"
 )
 
+// This file reads what a VM would see in an image, and computes the checksum of that content.
+
 // blockSize is part of the definition of the checksum.
 const blockSize = 64 << 10
 

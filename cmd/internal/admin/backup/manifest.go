@@ -28,7 +28,7 @@ type manifest struct {
 	Series bool      `json:"series,omitempty"` // made with Options.Keep, which may delete it
 	Disk   int       `json:"disk"`
 	Disks  []int     `json:"disks"`  // all of the backup
-	Digest string    `json:"sha256"` // of what the guest sees, with the bases; see digester
+	Digest string    `json:"sha256"` // the digest of what the VM sees, with the bases; see digester
 
 	// Order is the place in the series: Time, or later if the clock has gone back since the backup
 	// before.

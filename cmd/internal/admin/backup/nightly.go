@@ -18,11 +18,11 @@ import (
 	"colod/internal/exitcode"
 )
 
-// Every host runs the nightly backup several times a night. A run takes the guests whose primary is
+// Every host runs the nightly backup several times a night. A run takes the VMs whose primary is
 // on its host and that have no backup of this day yet. So a later run makes up for a host that has
-// died and for a guest that has moved, and the hosts need no lock.
+// died and for a VM that has moved, and the hosts need no lock.
 
-// TakeNightly backs up this host's guests as the section backup of the configuration says.
+// TakeNightly backs up this host's VMs as the section backup of the configuration says.
 func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error) {
 	cfg, err := loadSettings(file)
 	if err != nil {
@@ -118,7 +118,7 @@ func (r *Runner) takeRequested(ctx context.Context, cfg *config.Config, vms []ap
 }
 
 // reportUnreadSettings keeps a mistake in the file from ending the backups without a message. Only
-// a guest's earlier backup shows that it is meant to get one.
+// a VM's earlier backup shows that it is meant to get one.
 func (r *Runner) reportUnreadSettings(ctx context.Context, cause error) {
 	st, err := r.Daemon.FetchStatus(ctx)
 	if err != nil {
@@ -135,13 +135,13 @@ func (r *Runner) reportUnreadSettings(ctx context.Context, cause error) {
 type night struct {
 	node, to string
 	day      time.Time
-	// own are the guests that ran here when the run began. They stay in it if they move away,
+	// own are the VMs that ran here when the run began. They stay in the run if they move away,
 	// because the other host may have had its last run of the night.
 	own   []string
 	pairs []config.Pair // as this host describes them
 }
 
-// explainSkip says why a guest gets no backup in this run, or returns "" if one is due.
+// explainSkip says why a VM gets no backup in this run, or returns "" if one is due.
 func (n *night) explainSkip(p api.PairStatus) string {
 	series := filepath.Join(n.to, p.Pair)
 	vm := Owner{Identity: p.Identity}

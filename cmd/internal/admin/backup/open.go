@@ -44,7 +44,7 @@ type Disk struct {
 	Disk  int      `json:"disk"` // its index; -1 if the backup does not say
 	Path  string   `json:"path"`
 	Bases []string `json:"bases,omitempty"` // the newest first
-	Size  int64    `json:"size"`            // that the guest sees, bytes
+	Size  int64    `json:"size"`            // the size that the VM sees, in bytes
 	// Check fills in the following.
 	Bytes    int64  `json:"bytes"`    // that are not zeros
 	Digest   string `json:"sha256"`   // of the content as it is now
@@ -67,7 +67,7 @@ var (
 
 // Open finds the images of a backup and their bases. path is an image, the directory of a backup,
 // or a [place], whose newest backup is taken. In a directory with the images of several VMs, those
-// of pair are taken.
+// of vm are taken.
 func Open(path, pair string) (*Backup, error) { return OpenFor(path, pair, nil) }
 
 // OpenFor is [Open] for a VM that exists. Of a series that it shares with other VMs, its own newest
@@ -272,7 +272,7 @@ func (l *layer) checkStructure(ctx context.Context) error {
 	return err
 }
 
-// Request describes a backup that was checked to the node that is to restore it.
+// Request describes a checked backup for the host that is to restore it.
 func (b *Backup) Request() api.RestoreRequest {
 	req := api.RestoreRequest{Time: b.Time}
 	if b.Machine != nil {

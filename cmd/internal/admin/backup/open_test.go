@@ -30,7 +30,7 @@ func checked(t *testing.T, path string) (*Backup, error) {
 	return b, b.Check(t.Context(), func(*Disk, int64) {})
 }
 
-// restores checks a backup, and compares what a node would receive of it with want.
+// restores checks a backup, and compares what a host would receive of it with want.
 func restores(t *testing.T, path string, want []byte) *Backup {
 	t.Helper()
 	b, err := checked(t, path)
@@ -166,7 +166,7 @@ func TestDamage(t *testing.T) {
 	must.OK(t, os.Rename(in("whole"), in("plain")))
 	refused(t, in("marked"), "is not the backup from which")
 	qemuImg(t, "create", "-f", "qcow2", "-b", "monday", "-F", "raw", in("thief"))
-	refused(t, in("thief"), "not in qcow2 format") // or any file of the host would get into a guest
+	refused(t, in("thief"), "not in qcow2 format") // or any file of the host would get into a VM
 }
 
 // TestMachine: description and UEFI variables come back, also if they do not fit into the header.

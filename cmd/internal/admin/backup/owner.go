@@ -14,6 +14,8 @@ import (
 	"colod/internal/vmid"
 )
 
+// This file decides whether a backup belongs to a VM, because different VMs can have one name.
+
 // Owner is what is known of a VM, or of the one that a backup was made of.
 type Owner struct {
 	Identity *vmid.VMIdentity // nil if the VM or the backup has no ID

@@ -24,7 +24,7 @@ const (
 	backupRetry    = 30 * time.Second
 )
 
-// Outcome is what colod backup --all has done with one guest.
+// Outcome is what colod backup --all has done with one VM.
 type Outcome struct {
 	Pair    string  `json:"pair"`
 	Result  *Result `json:"result,omitempty"`
@@ -123,8 +123,8 @@ func isUnused(p api.PairStatus) bool {
 	return p.State == pair.Stopped.String() && p.Speaker == "" && p.StoppedOn == ""
 }
 
-// takeEach backs up the guests for which skip gives no reason. One that fails does not keep the
-// others from theirs.
+// takeEach backs up the VMs for which skip gives no reason. A backup that fails does not prevent
+// the others.
 func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Options, skip func(api.PairStatus) string) []Outcome {
 	all := []Outcome{}
 	o.skipUnchanged = filepath.Base(o.To) != requestedDir // whoever asks expects a backup
@@ -190,7 +190,7 @@ func (r *Runner) isStoppedElsewhere(ctx context.Context, name string) bool {
 	return err == nil && st.Pairs[0].StoppedOn != "" && st.Pairs[0].StoppedOn != st.Node
 }
 
-// report tells this node how a regular backup has ended, also one that was interrupted.
+// report tells this host how a regular backup has ended, also one that was interrupted.
 func (r *Runner) report(ctx context.Context, o Options, res *Result, failure error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemon.AnswerTimeout)
 	defer cancel()

@@ -16,7 +16,7 @@ import (
 	"colod/internal/vmid"
 )
 
-// A series is a directory with one directory for each regular backup of a guest, named by its time.
+// A series is a directory with one directory for each regular backup of a VM, named by its time.
 // VMs of one name share it, so each backup is asked whose it is. Only what colod has made there of
 // the same VM is ever deleted.
 
@@ -115,7 +115,7 @@ func checkHeaders(dir string) error {
 	return nil
 }
 
-// openSeries returns the directory of pair's series in root, which must exist: it may be on a file
+// openSeries returns the directory of vm's series in root, which must exist: it may be on a file
 // system that is not mounted.
 func openSeries(root, pair string) (string, error) {
 	switch st, err := os.Stat(root); {

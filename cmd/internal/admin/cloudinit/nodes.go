@@ -8,6 +8,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// This file reads values from the nodes of a parsed YAML document.
+
 // fields are the values of a YAML mapping, by their keys.
 type fields map[string]field
 

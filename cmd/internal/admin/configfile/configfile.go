@@ -1,4 +1,4 @@
-// Package configfile adds pairs to colod.yaml and removes them, and checks them against this host.
+// Package configfile adds VMs to colod.yaml and removes them, and checks them against this host.
 package configfile
 
 import (
@@ -34,9 +34,9 @@ type Change struct {
 // RunDoctor checks this host. Tests replace it.
 var RunDoctor = doctor.Run
 
-// AddPair appends entry to the pairs of a configuration file. With check it changes nothing, and
-// reports whether this host can run the guest. If the file has a pair named replace, that pair is
-// removed first; it must have the same nodes.
+// AddPair appends entry to the VMs in a configuration file. With check it changes nothing, and
+// reports whether this host can run the VM. If the file has a VM named replace, that VM is removed
+// first; it must have the same hosts.
 func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Change, error) {
 	if !check {
 		unlock, err := atomicfile.Lock(file)
@@ -149,7 +149,7 @@ func blameEntry(err error, others []config.Pair) error {
 	return problems
 }
 
-// liftRemoval tells the daemon that the file's entry of a removed pair is a new guest. An entry
+// liftRemoval tells the daemon that the file's entry of a removed VM is a new VM. An entry
 // that is unchanged, as after a restore, would not show that.
 func liftRemoval(ctx context.Context, file *config.Config, name string) error {
 	_, err := api.NewClient(file.API.Socket).ChangeSite(ctx, api.SiteChange{Pair: name, Keep: true})
@@ -173,7 +173,7 @@ func SaveSettings(file string) (change *Change, saved []string, err error) {
 	return change, saved, errors.Join(err, unsaved)
 }
 
-// RemovePair removes the named pair from a configuration file.
+// RemovePair removes the named VM from a configuration file.
 func RemovePair(file, name string) (*Change, error) {
 	unlock, err := atomicfile.Lock(file)
 	if err != nil {

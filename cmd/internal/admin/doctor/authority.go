@@ -9,8 +9,8 @@ import (
 )
 
 // Authority says that the API refuses its clients' certificates, and the cure; both are "" if it
-// accepts them. etcd takes every certificate of its authority, so one with the role read could decide
-// which node is the primary.
+// accepts them. etcd takes every certificate of its authority, so a certificate with the role read
+// could decide which host is the primary.
 func Authority(c *config.Config) (what, cure string) {
 	e := c.Arbiter.Etcd
 	if e == nil || c.API.Listen == "" || !certs.Shared(c.API.ClientCA, e.CA) {

@@ -82,7 +82,7 @@ func Run(ctx context.Context, opt Options) []Finding {
 			}
 			kernel = cmp.Or(kernel, p.VM.Kernel)
 		}
-		if len(binaries) == 0 { // a spare node, or a host that colod setup has just set up
+		if len(binaries) == 0 { // a spare host, or a host that colod setup has just set up
 			binaries = []string{c.OwnQEMU()}
 		}
 	}
@@ -212,7 +212,7 @@ func clock(add adder) {
 	}
 }
 
-// cells says how far a guest's QEMU can be kept from everything else on this host.
+// cells says how far a VM's QEMU can be kept from everything else on this host.
 func cells(add adder) {
 	const kernel = "use a kernel of Debian 12 or newer; Landlock must be in the list of /sys/kernel/security/lsm (kernel parameter lsm=)"
 	switch {
@@ -302,8 +302,8 @@ func configured(add adder, c *config.Config) {
 	}
 }
 
-// size compares the guest's memory and processors with the configuration, and returns the memory
-// (bytes) that the guest may need here.
+// size compares the VM's memory and processors with the configuration, and returns the memory
+// (bytes) that the VM may need here.
 func size(add adder, p *config.Pair, c *config.Config) int64 {
 	own := guest.SizeOf(p)
 	last, err := guest.ReadLast(c.StateDir, p.Name)
@@ -317,7 +317,7 @@ func size(add adder, p *config.Pair, c *config.Config) int64 {
 	return max(next.Memory, last.Size.Memory)
 }
 
-// firmware looks for what boots a guest by UEFI.
+// firmware looks for what boots a VM by UEFI.
 func firmware(add adder, p *config.Pair, stateDir string) {
 	f, err := guest.FindFirmware(p, stateDir)
 	if e := new(qmp.HostFileError); errors.As(err, &e) {
@@ -327,7 +327,7 @@ func firmware(add adder, p *config.Pair, stateDir string) {
 	}
 }
 
-// cdroms looks at the CD images of a pair.
+// cdroms looks at the CD images of a VM.
 func cdroms(add adder, p *config.Pair) {
 	for _, path := range p.CDROMs {
 		size, err := qmp.CDROMSize(path)
@@ -339,7 +339,7 @@ func cdroms(add adder, p *config.Pair) {
 	}
 }
 
-// bridge looks at what keeps a guest's frames from its clients on a bridge of the host.
+// bridge looks at what keeps a VM's frames from its clients on a bridge of the host.
 func bridge(add adder, pair, name string) {
 	firewall(add, name)
 	if err := netfilter.Carrier(name); err != nil {

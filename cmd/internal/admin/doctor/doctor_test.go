@@ -89,7 +89,7 @@ func TestWhatIsMissing(t *testing.T) {
 	}
 }
 
-// TestPrograms: a host without KVM protects no guest, and one without qemu-img has no disks. Both
+// TestPrograms: a host without KVM protects no VM, and one without qemu-img has no disks. Both
 // are said before anything is set up.
 func TestPrograms(t *testing.T) {
 	var fs []Finding
@@ -106,7 +106,7 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// TestBridge: a firewall that drops guests' packets and a bridge that makes them wait are named,
+// TestBridge: a firewall that drops VMs' packets and a bridge that makes them wait are named,
 // with the cure.
 func TestBridge(t *testing.T) {
 	host := netnstest.New(t, "host")
@@ -151,7 +151,7 @@ func TestBridge(t *testing.T) {
 	}
 }
 
-// TestCardFault: a VLAN on a bridge without VLANs is found before the guest is to start there, a
+// TestCardFault: a VLAN on a bridge without VLANs is found before the VM is to start there, a
 // bridge of later is no fault.
 func TestCardFault(t *testing.T) {
 	host := netnstest.New(t, "host")

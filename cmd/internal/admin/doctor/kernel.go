@@ -24,7 +24,7 @@ func hostKernel(add adder) {
 var debianKernel = lazyre.New(`\bDebian 6\.1\.([0-9]+)-`)
 
 // losesTimers says what is wrong with the kernel of this version (uname -v), "" if nothing is
-// known. Debian's changelog of linux 6.1 has four corrections of timer interrupts of a guest whose
+// known. Debian's changelog of linux 6.1 has four corrections of timer interrupts of a VM whose
 // state was loaded: in 6.1.66, .149, .184 and .193. The first package after them is 6.1.194-1. In
 // which packages other distributions have them is not known for certain.
 func losesTimers(version string) string {

@@ -11,7 +11,7 @@ import (
 	"colod/qmp"
 )
 
-// machines looks whether QEMU here knows the guests' machine types and CPU models, and what of the
+// machines looks whether QEMU here knows the VMs' machine types and CPU models, and what of the
 // models the processor cannot give.
 func machines(ctx context.Context, add adder, c *config.Config) {
 	kvm := kvmprobe.Check() == nil
@@ -44,11 +44,11 @@ func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
 	}
 	model, _, _ := strings.Cut(p.VM.CPU, ",")
 	if model == "" {
-		return // colod takes one that all nodes have
+		return // colod takes a model that all hosts have
 	}
 	lacks, ok := a.Lacking(model)
-	// Of models with AMD's virtualisation a guest on Intel's processors misses only that, and the
-	// other way round: no guest gets either.
+	// Of models with AMD's virtualisation a VM on Intel's processors misses only that, and the
+	// other way round: no VM gets either feature.
 	lacks = slices.DeleteFunc(slices.Clone(lacks), func(f string) bool { return f == "svm" || f == "vmx" })
 	switch {
 	case !ok:

@@ -78,7 +78,7 @@ func TestProofInterrupted(t *testing.T) {
 	}
 }
 
-// TestProofWithoutPairs: a host is tried before it has its first pair, with the QEMU that guests
+// TestProofWithoutPairs: a host is tried before it has its first VM, with the QEMU that VMs
 // will get.
 func TestProofWithoutPairs(t *testing.T) {
 	qemutest.UseBuild(t, qemutest.NoReplication)

@@ -15,8 +15,8 @@ const (
 	unprotectedEnd = "protect it (colod protect), or move it, before you reboot"
 )
 
-// daemon says what the daemon of this host knows, if it runs: what is wrong with the arbiter, and
-// what becomes of the guests that run here when the host is shut down.
+// daemon says what the daemon of this host knows, if it runs: what is wrong with the witness, and
+// what becomes of the VMs that run here when the host is shut down.
 func daemon(ctx context.Context, add adder, socket string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -30,7 +30,7 @@ func daemon(ctx context.Context, add adder, socket string) {
 	rebootOf(add, st, strings.Fields(string(units)))
 }
 
-// arbiterOf names the parts of the arbiter that fail.
+// arbiterOf names the parts of the witness that fail.
 func arbiterOf(add adder, st *api.NodeStatus) {
 	for _, p := range st.Supervision {
 		if (p.Part == "arbiter" || strings.HasPrefix(p.Part, "arbiter/")) && p.State == "failed" {
@@ -39,7 +39,7 @@ func arbiterOf(add adder, st *api.NodeStatus) {
 	}
 }
 
-// rebootOf judges the node's status, and the states of its two services.
+// rebootOf judges the host's status, and the states of its two services.
 func rebootOf(add adder, st *api.NodeStatus, units []string) {
 	well := true
 	if len(units) == 2 && units[0] == "active" && units[1] != "active" {

@@ -8,7 +8,7 @@ import (
 	"colod/coordinator/api"
 )
 
-// TestReboot: doctor names each guest that would end with this host, and a handover that would not
+// TestReboot: doctor names each VM that would end with this host, and a handover that would not
 // take place.
 func TestReboot(t *testing.T) {
 	alone := api.PairStatus{Pair: "g", Reason: "host b does not answer", EndsWithHost: true}
@@ -41,7 +41,7 @@ func TestReboot(t *testing.T) {
 	}
 }
 
-// TestArbiterOfDaemon: what the daemon finds wrong with the arbiter, doctor says too.
+// TestArbiterOfDaemon: what the daemon finds wrong with the witness, doctor says too.
 func TestArbiterOfDaemon(t *testing.T) {
 	var fs []Finding
 	add := func(check string, level Level, cure, format string, a ...any) {

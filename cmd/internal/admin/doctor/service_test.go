@@ -34,7 +34,7 @@ func TestRightsOfTheService(t *testing.T) {
 		want = append(want, c.name)
 	}
 	given := regexp.MustCompile(`(?m)^CapabilityBoundingSet=(.*)$`).FindSubmatch(unit)
-	const optional = "CAP_SYS_NICE" // colod works without it, with slower takeovers of large guests
+	const optional = "CAP_SYS_NICE" // colod works without it, with slower takeovers of large VMs
 	if given == nil || !slices.Equal(strings.Fields(string(given[1])), append(slices.Clone(want), optional)) {
 		t.Fatalf("the unit gives %q, doctor wants %q", given, want)
 	}

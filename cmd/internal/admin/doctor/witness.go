@@ -7,8 +7,8 @@ import (
 	"colod/coordinator/config"
 )
 
-// witness asks each member of etcd whether it is well. One of several may be away, and guests run
-// without any.
+// witness asks each member of etcd whether it is well. One of several members may be unreachable,
+// and VMs run without any member.
 func witness(ctx context.Context, add adder, c *config.Config) {
 	e := c.Arbiter.Etcd
 	if e == nil || e.ServerName != "" { // of a name that is no endpoint's only the daemon knows what to make

@@ -16,7 +16,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestWitness: an etcd that answers is fine, and one that does not is worth a note, because guests
+// TestWitness: an etcd that answers is fine, and an etcd that does not is worth a note, because VMs
 // run without it.
 func TestWitness(t *testing.T) {
 	dir := t.TempDir()

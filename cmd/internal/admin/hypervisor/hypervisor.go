@@ -243,7 +243,7 @@ func writeHook(path string) error {
 		os.Chmod(path, 0o755), atomicfile.SyncFiles(path))
 }
 
-// Leftovers are what the administrator has to change in the VM's program once colod runs the guest.
+// Leftovers are what the administrator has to change in the old hypervisor once colod runs the VM.
 //
 // vzdump starts a stopped VM to read its disks, which the hook refuses. Letting it pass would be
 // worse: the job would save the old disks each night, and prune the good backups for them.
@@ -254,7 +254,7 @@ func (v *VM) Leftovers() []string {
 	return []string{BackupAdvice(v.id)}
 }
 
-// BackupAdvice says what to do about the backup jobs of a VM of Proxmox VE whose guest colod runs.
+// BackupAdvice says what to do about the backup jobs of a VM of Proxmox VE that has moved to colod.
 func BackupAdvice(id string) string {
 	return "backup jobs of Proxmox VE cannot back up a VM that colod runs, and fail for the old VM: take VM " + id +
 		" out of them (Datacenter > Backup), also out of a job for all VMs, and use 'colod backup'"
@@ -282,10 +282,11 @@ func (v *VM) command(verb string, more ...string) []string {
 	return append([]string{program, verb, v.id}, more...)
 }
 
-// ErrStillRuns says that a guest has not reacted to the request to shut down.
+// ErrStillRuns says that the VM's operating system has not reacted to the request to shut down.
 var ErrStillRuns = errors.New("the VM is still running")
 
-// Shutdown asks the guest to shut down, and waits until it has. It never ends the VM.
+// Shutdown asks the VM's operating system to shut down, and waits until it has. It never ends the
+// VM.
 func (v *VM) Shutdown(ctx context.Context, within time.Duration) error {
 	if v.Program == Proxmox { // waits itself
 		if _, err := run(ctx, v.command("shutdown", "--timeout", fmt.Sprint(int(max(within, time.Second).Seconds())))...); err != nil {

@@ -84,7 +84,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	return j.checkHosts(ctx, there)
 }
 
-// checkResources checks for KVM on both nodes, and for free memory on this one.
+// checkResources checks for KVM on both hosts, and for free memory on this one.
 func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	for _, n := range []*api.ClusterNode{self, other} {
 		if len(n.Accel) > 0 && !slices.Contains(n.Accel, "kvm") && cfg.Spare.Env["LD_PRELOAD"] == "" { // the lab preloads what repairs QEMU
@@ -100,7 +100,7 @@ func (j *Job) checkResources(self, other *api.ClusterNode, cfg *config.Config) {
 	}
 }
 
-// checkOtherHost checks that the guest can be placed there.
+// checkOtherHost checks that the VM can be placed on the other host.
 func (j *Job) checkOtherHost(self, other *api.ClusterNode) {
 	needs := placement.Needs{QEMU: self.QEMU, Machine: j.Machine.Type, CPU: j.Machine.CPU}
 	facts := placement.Facts{Node: other.Node}
@@ -198,7 +198,7 @@ func measureCopyRate(ctx context.Context, source, dir string) int64 {
 	return int64(float64(n) / time.Since(began).Seconds())
 }
 
-// addProblem records an obstacle on a node, unless what is empty.
+// addProblem records an obstacle on a host, unless what is empty.
 func (p *Plan) addProblem(node, what string) {
 	if what != "" {
 		p.Problems = append(p.Problems, fmt.Sprintf("host %s: %s", node, what))

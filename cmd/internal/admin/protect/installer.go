@@ -25,15 +25,15 @@ const (
 	startTimeout = 2 * time.Minute
 )
 
-// Installer puts a new pair on this host and on one other. It has the steps that colod protect and
+// Installer puts a new VM on this host and on one other. It has the steps that colod protect and
 // colod restore share, and the log of changes to undo if one of them fails.
 type Installer struct {
 	Options  *Options
 	Reporter Reporter
 
-	Name  string          // of the pair
-	Entry string          // as an item of the list pairs of colod.yaml
-	Other string          // the node that gets the secondary; set by FindNodes
+	Name  string          // the VM's name
+	Entry string          // the VM's entry, as an item of the list pairs of colod.yaml
+	Other string          // the host that gets the secondary; set by FindNodes
 	Pairs []registry.Pair // of the whole cluster; set by FindNodes
 
 	undo    []func(context.Context) error
@@ -60,7 +60,7 @@ func (in *Installer) reportStep(name, format string, a ...any) {
 	in.Reporter.ShowStep(name, fmt.Sprintf(format, a...))
 }
 
-// FindNodes returns this node and the node that gets the secondary.
+// FindNodes returns this host and the host that gets the secondary.
 func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNode, err error) {
 	cl, err := in.Options.Daemon.FetchCluster(ctx)
 	if err != nil {
@@ -124,7 +124,7 @@ func (in *Installer) Describe(ctx context.Context, describe func(files string) (
 
 func hasFiles(dir, name string) bool {
 	return slices.ContainsFunc([]string{".qcow2", "-vd?.qcow2", "-cdrom*.iso", "-own-cd?.iso", "-vars.fd"}, func(end string) bool {
-		there, _ := filepath.Glob(filepath.Join(dir, name+end)) // the names of pairs are no patterns
+		there, _ := filepath.Glob(filepath.Join(dir, name+end)) // the names of VMs are no patterns
 		return len(there) > 0
 	})
 }
@@ -150,7 +150,7 @@ func (in *Installer) sendEntry(ctx context.Context, q api.SiteChange) (*api.Site
 	return &answer.Hosts[0], nil
 }
 
-// GiveEntry has the other host serve the pair. That node then waits for the guest.
+// GiveEntry gives the VM's entry to the other host, which then waits for the VM.
 func (in *Installer) GiveEntry(ctx context.Context) error {
 	in.reportStep("describe", "host %s gets the description", in.Other)
 	in.OnFailure(in.TakeBack) // first, because an answer may be lost
@@ -185,8 +185,8 @@ func (in *Installer) TakeBack(ctx context.Context) error {
 	return nil
 }
 
-// NeedsRestart reports whether this host's daemon is restarted for the new pair, which interrupts
-// the protection of other guests. Only a restart gives the service a directory that was added to
+// NeedsRestart reports whether this host's daemon is restarted for the new VM, which interrupts
+// the protection of other VMs. Only a restart gives the service a directory that was added to
 // its unit.
 func (in *Installer) NeedsRestart() bool { return !vmimport.IsServiceDir(in.Options.To) }
 
@@ -206,7 +206,7 @@ func (in *Installer) AddHere(ctx context.Context) error {
 	return in.applyEntry(ctx, api.SiteChange{Here: true})
 }
 
-// FetchPair returns the status of the new pair. It fails if the daemon does not know the pair.
+// FetchPair returns the status of the new VM. It fails if the daemon does not know the VM.
 func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
 	st, err := in.Options.Daemon.FetchPairStatus(ctx, in.Name)
 	if err != nil {
@@ -215,8 +215,8 @@ func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
 	return &st.Pairs[0], nil
 }
 
-// AwaitGuest waits until colod runs or has run the guest, and then clears the undo log. offSince is
-// zero for a new guest.
+// AwaitGuest waits until colod runs or has run the VM, and then clears the undo log. offSince is
+// zero for a new VM.
 func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 	var last, refusal error
 	asked := 0
@@ -241,7 +241,7 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 			if p.State != "stopped" && p.Loses == "" {
 				break
 			}
-			// An earlier pair of this name may have been shut down. colod refuses the start until
+			// An earlier VM of this name may have been shut down. colod refuses the start until
 			// it has read that record.
 			if asked++; asked > 3 {
 				if refusal != nil {

@@ -1,5 +1,5 @@
-// Package protect turns a VM of libvirt or Proxmox VE, or a disk image, into a protected pair. It
-// checks both hosts while the VM runs, and undoes its changes after a failure.
+// Package protect turns a VM of libvirt or Proxmox VE, or a disk image, into a VM that colod
+// protects. It checks both hosts while the VM runs, and undoes its changes after a failure.
 package protect
 
 import (
@@ -21,7 +21,7 @@ import (
 // Options are the user's choices for a job. Most are flags of colod protect.
 type Options struct {
 	vmimport.Options
-	With            string        // node for the secondary; empty for the only one that is up
+	With            string        // host for the secondary; empty for the only one that is up
 	Memory          string        // such as 4G; empty for that of the VM
 	SMP             int           // 0 for that of the VM
 	ShutdownTimeout time.Duration // how long the VM may take to shut down
@@ -55,7 +55,7 @@ type Job struct {
 
 	description string                 // the hypervisor's description of the VM, at the check
 	state       hypervisor.State       // of the VM, at the check
-	copies      map[string]os.FileInfo // the copied disks before any guest used them
+	copies      map[string]os.FileInfo // the copied disks before any VM used them
 }
 
 // NewJob returns a job that has not looked at anything yet.
@@ -63,11 +63,12 @@ func NewJob(source *Source, o Options, r Reporter) *Job {
 	return &Job{Options: &o, Reporter: r, Source: source}
 }
 
-// ErrGuestRuns stops the undo: the guest has run from the copies, so its old disks are out of date.
+// ErrGuestRuns stops the undo: the VM has run from the copied disks, so its old disks are out of
+// date.
 var ErrGuestRuns = errors.New("colod has started the VM, so the old VM's disks are out of date and it stays off: see colod status")
 
-// Run moves the VM, and returns when colod runs the guest. After a failure it undoes its changes
-// and starts the old VM again, unless the guest has run from the copies.
+// Run moves the VM, and returns when colod runs it. After a failure it undoes its changes and
+// starts the old VM again, unless the new VM has run from the copies.
 func (j *Job) Run(ctx context.Context) error {
 	err := j.moveVM(ctx)
 	if err == nil {
@@ -115,7 +116,7 @@ func (j *Job) moveVM(ctx context.Context) error {
 	if err := j.copyDisks(ctx); err != nil {
 		return err
 	}
-	// Until here the old VM starts with its host. From here on only colod may start the guest.
+	// Until here the old VM starts with its host. From here on only colod may start the VM.
 	if j.state.Autostart {
 		j.OnFailure(func(ctx context.Context) error { return j.Source.vm.SetAutostart(ctx, true) })
 		if err := j.Source.vm.SetAutostart(ctx, false); err != nil {
@@ -155,7 +156,8 @@ func (j *Job) installHook(ctx context.Context) (err error) {
 	return err
 }
 
-// shutDownVM asks the guest to shut down, and waits for that. It never forces the VM off.
+// shutDownVM asks the VM's operating system to shut down, and waits for that. It never forces the
+// VM off.
 func (j *Job) shutDownVM(ctx context.Context) error {
 	vm := j.Source.vm
 	if vm == nil {
@@ -211,7 +213,7 @@ func (j *Job) copyDisks(ctx context.Context) error {
 	err := j.Machine.BeginCopies(ctx, j.Reporter.ShowCopy)
 	j.Reporter.EndCopy()
 	if err == nil {
-		j.OnFailure(func(context.Context) error { return j.Machine.Forget() }) // no guest has ever used them
+		j.OnFailure(func(context.Context) error { return j.Machine.Forget() }) // no VM has ever used the copies
 	}
 	return err
 }
@@ -244,7 +246,7 @@ func (j *Job) undoAddHere(ctx context.Context) error {
 	return errors.Join(ErrGuestRuns, j.AddHere(ctx)) // it has started meanwhile
 }
 
-// hasGuestRun reports whether the guest may have used the copies.
+// hasGuestRun reports whether the VM may have used the copies.
 func (j *Job) hasGuestRun(ctx context.Context) bool {
 	if p, _ := j.FetchPair(ctx); p != nil && p.VM != nil {
 		return true

@@ -25,7 +25,9 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// newPair is a guest that is restored on hosts that do not have it. It shares the steps with colod
+// This file restores a backup as a new VM, on hosts that do not have that VM.
+
+// newPair is a VM that is restored on hosts that do not have it. It shares the steps with colod
 // protect that concern the two hosts.
 type newPair struct {
 	*Job
@@ -36,7 +38,7 @@ type newPair struct {
 	isClone  bool          // see clone.go
 	// whyNewMACs is "" if the VM keeps the MAC addresses of the backup.
 	whyNewMACs string
-	cds        map[string][]byte // the CD images in the backup, by their paths in pair
+	cds        map[string][]byte // the CD images in the backup, by their paths in vm
 }
 
 func (r *Job) restoreNew(ctx context.Context) error {
@@ -83,7 +85,7 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	return r.finish("restored and protected")
 }
 
-// restoreBare makes a guest of a backup that has only disks, as colod protect does of any image.
+// restoreBare makes a VM from a backup that has only disks, as colod protect does from any image.
 func (r *Job) restoreBare(ctx context.Context) error {
 	r.note("this host has no VM %s, and the backup has no description, so the VM gets default settings and a new MAC address", r.Pair)
 	if err := r.checkBackup(ctx); err != nil {
@@ -100,7 +102,7 @@ func (r *Job) restoreBare(ctx context.Context) error {
 	return r.user.ProtectImage(protect.NewImageSource(r.Backup.Disks[0].Path), o)
 }
 
-// describe makes the pair's entry for these hosts. What the guest sees stays as in the backup,
+// describe makes the VM's entry for these hosts. What the VM sees stays as in the backup,
 // except for its generation ID.
 func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
@@ -153,7 +155,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	return err
 }
 
-// renewGenerationID replaces a fixed generation ID, so that the guest learns that it was set back.
+// renewGenerationID replaces a fixed generation ID, so that the VM learns that it was set back.
 func renewGenerationID(p *config.Pair) {
 	if id, _ := hardware.FindGenerationID(p.VM.Args); id != "" {
 		p.VM.Args = hardware.WithGenerationID(p.VM.Args, uuid.NewV4().String())
@@ -200,8 +202,8 @@ func (n *newPair) guardEntry(cfg *config.Config) error {
 	return nil
 }
 
-// refuseLiving refuses the name of a pair that another node has. Its disks there may be newer than
-// the backup, and the copy of the restored guest would replace them.
+// refuseLiving refuses the name of a VM that another host has. Its disks there may be newer than
+// the backup, and the copy of the restored VM would replace them.
 func refuseLiving(p registry.Pair, name, self string) error {
 	if p.Name != name {
 		return nil
@@ -270,7 +272,7 @@ func (n *newPair) findFiles() error {
 	return nil
 }
 
-// checkHosts asks both hosts whether they can run the guest.
+// checkHosts asks both hosts whether they can run the VM.
 func (n *newPair) checkHosts(ctx context.Context) error {
 	here, err := configfile.AddPair(ctx, n.o.Config, n.Config, "", true)
 	if err != nil {
@@ -292,8 +294,8 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 	return nil
 }
 
-// install writes the guest's files, and then gives both hosts its entry. This host's is the last
-// step: until then no guest has used anything, and all is taken back after a failure. After a power
+// install writes the VM's files, and then gives both hosts its entry. This host's entry is the last
+// step: until then no VM has used anything, and all is taken back after a failure. After a power
 // cut the command can be repeated.
 func (n *newPair) install(ctx context.Context) (err error) {
 	var parts []*os.File
@@ -389,7 +391,7 @@ func createPart(path string) (*os.File, error) {
 	}
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if owner, ok := dir.Sys().(*syscall.Stat_t); ok && err == nil && os.Geteuid() == 0 {
-		err = f.Chown(int(owner.Uid), int(owner.Gid)) // the service that runs the guest is not root
+		err = f.Chown(int(owner.Uid), int(owner.Gid)) // the service that runs the VM is not root
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close(), os.Remove(part))

@@ -33,10 +33,10 @@ type Result struct {
 	Pair     string         `json:"pair"`
 	Backup   *backup.Backup `json:"backup"`
 	Notes    []string       `json:"notes"`
-	New      bool           `json:"new"`                // this node did not have the pair
+	New      bool           `json:"new"`                // this host did not have the VM
 	Config   string         `json:"config,omitempty"`   // its entry for colod.yaml, if it is new
 	Restored bool           `json:"restored"`           // false with --check
-	Replaced *api.Snapshot  `json:"replaced,omitempty"` // the disks that the guest had before
+	Replaced *api.Snapshot  `json:"replaced,omitempty"` // the disks that the VM had before
 }
 
 // User is whoever watches a restore and confirms it.
@@ -200,7 +200,7 @@ func (r *Job) finish(text string) error {
 	return r.user.ShowOutcome(text)
 }
 
-// restoreExisting has the primary's node exchange the guest's disks, as in a rollback. isHere says
+// restoreExisting has the primary's host exchange the VM's disks, as in a rollback. isHere says
 // that this host has the VM.
 func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStatus, isHere bool) (err error) {
 	identity := st.Identity
@@ -295,7 +295,7 @@ func (r *Job) checkOwner(vm backup.Owner, noImages bool) (foreign, inherits bool
 	return true, false, nil
 }
 
-// differences lists what the guest saw at the time of the backup, and does not see now.
+// differences lists what the VM saw at the time of the backup, and does not see now.
 func differences(then, now *api.BackupMachine) (all []string) {
 	if then == nil {
 		return nil

@@ -24,7 +24,7 @@ import (
 type Cluster struct {
 	First   string        // name of the host that invites the others
 	Group   string        // name of all hosts on the witness: that of the host that was set up first; "" = not known
-	Nodes   *Authority    // of the nodes
+	Nodes   *Authority    // the authority of the hosts
 	Members *Authority    // of etcd and its clients; nil for an etcd of others
 	Client  *Identity     // towards an etcd of others
 	Timeout time.Duration // see Grant
@@ -107,7 +107,7 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 	return g, err
 }
 
-// host is the grant of a host that runs guests.
+// host is the grant of a host that runs VMs.
 func (c *Cluster) host(name string) (*Grant, error) {
 	node, err := c.Nodes.Issue(name, nil)
 	if err != nil {
@@ -173,7 +173,7 @@ func (c *Cluster) sharesMachine(ctx context.Context, role Role, address netip.Ad
 }
 
 // checkReplacement refuses a host with only the name or only the address of a lost one. The running
-// daemons and the guests' descriptions keep the two together, so they would not connect with it.
+// daemons and the VMs' descriptions keep the two together, so they would not connect with it.
 func checkReplacement(r Request, lost map[string]string) error {
 	if address, ok := lost[r.Name]; ok {
 		if address == r.Address {
@@ -191,7 +191,7 @@ func checkReplacement(r Request, lost map[string]string) error {
 	return nil
 }
 
-// CheckName refuses what is no name of a node.
+// CheckName refuses a name that a host cannot have.
 func CheckName(name string) error {
 	if !certs.ValidName(name) || net.ParseIP(name) != nil {
 		return fmt.Errorf("%q is not a valid host name; use a DNS name such as a or host1.example.org", name)

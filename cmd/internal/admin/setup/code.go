@@ -19,7 +19,7 @@ type Role string
 
 // The roles.
 const (
-	Host    Role = "host"    // runs guests
+	Host    Role = "host"    // runs VMs
 	Witness Role = "witness" // runs etcd
 	Share   Role = "share"   // is a host already, and only gets the authorities
 )

@@ -33,14 +33,14 @@ type File struct {
 	Renewed bool
 }
 
-// Node is what is a host's own in the configuration.
+// Node is the part of the configuration that is a host's own.
 type Node struct {
 	Name, Address, Bridge string
 	Timeout               time.Duration // that its bond needs of heartbeats; 0 without one
 }
 
-// HostFiles are the files of a host that runs guests. The configuration is the last one: without it
-// nothing uses the others.
+// HostFiles are the files of a host that runs VMs. The configuration is the last file, because
+// without it nothing uses the others.
 func HostFiles(n Node, g *Grant) []File {
 	var endpoints []string
 	for _, e := range g.Endpoints {

@@ -26,7 +26,7 @@ type Request struct {
 type Grant struct {
 	First     string   `json:"first"`               // name of the first host
 	Endpoints []string `json:"endpoints,omitempty"` // of etcd
-	Node      Identity `json:"node"`                // towards other nodes; a witness has none
+	Node      Identity `json:"node"`                // the identity towards other hosts; a witness has none
 	Etcd      Identity `json:"etcd"`                // towards etcd, or that of its member
 	// Port is where a witness runs etcd. It may choose another one, and the first host learns that.
 	Port int `json:"port,omitempty"`
@@ -106,7 +106,7 @@ func MakeAuthority(dir, name string) (*Authority, error) {
 	return OpenAuthority(dir)
 }
 
-// Issue makes the identity of a node or, with an address, of a member of etcd.
+// Issue makes the identity of a host or, with an address, of a member of etcd.
 func (a *Authority) Issue(name string, address net.IP) (Identity, error) {
 	var n *certs.Node
 	var err error

@@ -10,6 +10,8 @@ import (
 	"strings"
 )
 
+// This file finds this host's addresses and bridges, among which setup chooses.
+
 // foreign are devices of programs that make networks of their own, which exist on one host only.
 var foreign = regexp.MustCompile(`^(docker|br-[0-9a-f]{12}$|virbr|lxcbr|lxdbr|podman|cni|veth|vnet|tap|colod)`)
 
@@ -45,7 +47,7 @@ func Addresses() ([]string, error) {
 	return append(four, six...), nil
 }
 
-// Bridges are those that a guest may join, the best one first, by sysfs.
+// Bridges lists the bridges in sysfs that a VM may join, the best one first.
 func Bridges(sys string) ([]string, error) {
 	found, err := filepath.Glob(filepath.Join(sys, "class/net/*/bridge"))
 	if err != nil {

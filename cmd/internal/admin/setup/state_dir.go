@@ -10,7 +10,7 @@ import (
 	"colod/coordinator/host/backupdir"
 )
 
-// CleanStateDir removes the files that a node without pairs keeps in its state directory. It
+// CleanStateDir removes the files that a host without VMs keeps in its state directory. It
 // returns the paths of all other files there.
 func CleanStateDir(dir string) (left []string, err error) {
 	for _, name := range []string{"arbiter.id", "arbiter.address", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-keys", "site-files", "sessions", "needed"} {
@@ -18,7 +18,7 @@ func CleanStateDir(dir string) (left []string, err error) {
 			return nil, err
 		}
 	}
-	// The next site would take the record of a former guest for that of its own guest of this name.
+	// The next site would take the record of a former VM for that of its own VM of this name.
 	pairs, _ := os.ReadDir(filepath.Join(dir, "pairs")) // what cannot be read is reported as left
 	for _, p := range pairs {
 		path := filepath.Join(dir, "pairs", p.Name())

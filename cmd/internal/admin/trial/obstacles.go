@@ -14,8 +14,8 @@ import (
 // Obstacle is something that keeps a site from what it could do.
 type Obstacle struct {
 	Name string `json:"name"`
-	// Bad says that a guest would not survive the loss of a host, or its clients would notice. Else
-	// it only costs time.
+	// Bad says that a VM would not survive the loss of a host, or its clients would notice.
+	// Otherwise the obstacle only costs time.
 	Bad  bool   `json:"bad"`
 	What string `json:"what"`
 	Cure string `json:"cure"`
@@ -29,7 +29,7 @@ const (
 	fewBeats     = 200  // too few to judge by
 )
 
-// onHosts are the obstacles that the nodes themselves know.
+// onHosts lists the obstacles that the hosts themselves know.
 func onHosts(nodes []api.TrialNode) []Obstacle {
 	var all []Obstacle
 	add := func(name string, bad bool, cure, what string, args ...any) {
@@ -95,11 +95,11 @@ func onHardware(nodes []api.TrialNode) (all []Obstacle) {
 	return all
 }
 
-// unreachable reports whether nothing is known of a node but that it could not be asked.
+// unreachable reports whether nothing is known of a host but that it could not be asked.
 func unreachable(n api.TrialNode) bool { return n.Colod == "" && n.Pair.Problem != "" }
 
-// onNetwork are the obstacles between the guest and its clients, by what both nodes see of the
-// guest while it is active on one of them.
+// onNetwork lists the obstacles between the VM and its clients, by what both hosts see of the VM
+// while it is active on one of them.
 func onNetwork(t *api.Trial, active string) []Obstacle {
 	i := slices.IndexFunc(t.Nodes, func(n api.TrialNode) bool { return n.Node == active })
 	if i < 0 || len(t.Nodes) != 2 || t.Nodes[0].Sight == nil || t.Nodes[1].Sight == nil {

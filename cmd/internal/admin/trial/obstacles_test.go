@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/api"
 )
 
-// TestOnNetwork: what both hosts see of the guest tells what stands between it and its clients.
+// TestOnNetwork: what both hosts see of the VM tells what stands between it and its clients.
 func TestOnNetwork(t *testing.T) {
 	const no = -1
 	boots := api.TrialSight{TCPMS: no, ARPMS: 1, Host: true} // its services have not started
@@ -41,7 +41,7 @@ func TestOnNetwork(t *testing.T) {
 	}
 }
 
-// TestOnHosts: each obstacle that a node knows is named once, with its cure.
+// TestOnHosts: each obstacle that a host knows is named once, with its cure.
 func TestOnHosts(t *testing.T) {
 	yes, no := true, false
 	fine := func() api.TrialNode {

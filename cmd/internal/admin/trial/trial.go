@@ -1,4 +1,4 @@
-// Package trial tries a site with a temporary guest: protected, loaded, and with its primary
+// Package trial tries a site with a temporary VM: protected, loaded, and with its primary
 // killed, on the real hosts and networks. It says what the site does and what stands in its way.
 package trial
 
@@ -27,17 +27,17 @@ import (
 type Options struct {
 	Client  *api.Client
 	Request api.TrialRequest // but for the sizes
-	Kernel  string           // files of the guest
+	Kernel  string           // files of the VM
 	Initrd  string
-	Program string        // colod, whose clients load the guest
-	Load    time.Duration // how long they do before the first VM is killed
+	Program string        // colod, whose clients load the VM
+	Load    time.Duration // how long the clients load the VM before the first QEMU is killed
 	Fill    uint64        // bytes of memory that the VM fills before its last takeover
 	// Restart restarts colod on this host; nil: that is not tried.
 	Restart func(context.Context) error
 	Say     func(string) // told of each step
 }
 
-// Report is the outcome of a trial. It holds nothing of other guests.
+// Report is the outcome of a trial. It holds nothing about other VMs.
 type Report struct {
 	Format    int             `json:"format"` // 1
 	Time      time.Time       `json:"time"`
@@ -48,7 +48,7 @@ type Report struct {
 	Figures   Figures         `json:"figures"`
 	Obstacles []Obstacle      `json:"obstacles"`
 	Steps     []Step          `json:"steps"`
-	Nodes     []api.TrialNode `json:"nodes"` // as they were when the guest was under load
+	Nodes     []api.TrialNode `json:"nodes"` // the hosts as they were when the VM was under load
 	Clients   []client.Report `json:"clients"`
 }
 
@@ -60,14 +60,14 @@ type Step struct {
 
 // Figures are what the site does. Those that were not reached are absent.
 type Figures struct {
-	ProtectS    float64       `json:"protect_s,omitempty"`     // from the guest's start, or the end of its unprotected run, until it was protected
-	Checkpoints uint64        `json:"checkpoints,omitempty"`   // since the guest was protected
+	ProtectS    float64       `json:"protect_s,omitempty"`     // from the VM's start, or the end of its unprotected run, until it was protected
+	Checkpoints uint64        `json:"checkpoints,omitempty"`   // since the VM was protected
 	PauseMS     api.Quantiles `json:"pause_ms"`                // for clients, per checkpoint
 	DelayMS     api.Quantiles `json:"delay_ms"`                // that protection adds to an answer
 	WireBps     float64       `json:"wire_bps,omitempty"`      // between the hosts under load, bytes per second
 	RoundTripMS float64       `json:"round_trip_ms"`           // between the hosts, median
-	RecordMS    float64       `json:"record_ms"`               // of the arbiter, for one write
-	TakeoverMS  []float64     `json:"takeover_ms"`             // longest wait of a client, for each VM that was killed
+	RecordMS    float64       `json:"record_ms"`               // the witness's time for one write
+	TakeoverMS  []float64     `json:"takeover_ms"`             // longest wait of a client, for each QEMU that was killed
 	RestartMS   float64       `json:"restart_ms,omitempty"`    // the same, for the restart of colod
 	Bytes       int64         `json:"bytes_checked,omitempty"` // by the clients
 
@@ -102,7 +102,7 @@ type run struct {
 	began   time.Time
 	report  *Report
 	clients *client.Session
-	begun   bool            // the nodes have the guest
+	begun   bool            // the hosts have the VM
 	before  []api.TrialNode // as they were then
 	looked  time.Time       // when their lease was renewed last
 }
@@ -192,7 +192,7 @@ func (r *run) run(ctx context.Context) error {
 	return r.checked()
 }
 
-// runUnprotected waits for the guest's boot, and measures it alone.
+// runUnprotected waits for the VM's boot, and measures it alone.
 func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, error) {
 	if err := r.answers(ctx, t.Nodes[0].Node, bootLimit); err != nil {
 		return nil, err
@@ -208,7 +208,7 @@ func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, erro
 // address that moves five times in 180 s (RFC 7432, section 15.1), so there are only four.
 var journey = []string{"", api.TrialMove, api.TrialSilence, ""}
 
-// travel takes the guest there and back, so that its address moves to the switch port of either
+// travel takes the VM there and back, so that its address moves to the switch port of either
 // host.
 func (r *run) travel(ctx context.Context, t *api.Trial) error {
 	f, hosts := &r.report.Figures, []string{t.Nodes[0].Node, t.Nodes[1].Node}
@@ -275,7 +275,7 @@ func (r *run) protectAgain(ctx context.Context, active string) error {
 	return err
 }
 
-// begin gives the guest to the nodes.
+// begin gives the VM to the hosts.
 func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 	kernel, err := os.Open(r.Kernel)
 	if err != nil {
@@ -311,7 +311,7 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 	return t, err
 }
 
-// look asks how the guest is; a restarted colod may take a moment to answer.
+// look asks how the VM is; a restarted colod may take a moment to answer.
 func (r *run) look(ctx context.Context, sight bool) (*api.Trial, error) {
 	for end := time.Now().Add(moveLimit); ; {
 		t, err := r.Client.LookAtTrial(ctx, api.TrialLook{Sight: sight, Client: r.clients != nil})
@@ -343,10 +343,11 @@ func countFrom(before, now []api.TrialNode) {
 	}
 }
 
-// protected waits until the guest is, with its primary on the given node, or on any if that is "".
+// protected waits until the VM is protected, with its primary on the given host, or on any if that
+// is "".
 func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) {
 	last, why := "", ""
-	missing := time.Time{} // since when a node does not answer
+	missing := time.Time{} // since when a host does not answer
 	limit := protectLimit + time.Duration(r.Fill>>30)*client.Stretch(30*time.Second)
 	for end := time.Now().Add(limit); time.Now().Before(end); {
 		t, err := r.look(ctx, false)
@@ -415,7 +416,7 @@ func (r *run) protected(ctx context.Context, active string) (*api.Trial, error) 
 	return nil, errFound
 }
 
-// answers waits until the guest answers both hosts, and looks for what keeps it from that.
+// answers waits until the VM answers both hosts, and looks for what keeps it from that.
 func (r *run) answers(ctx context.Context, active string, limit time.Duration) error {
 	again := 0
 	for end := time.Now().Add(limit); ; {
@@ -431,7 +432,7 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 		if len(all) == 0 {
 			return nil
 		}
-		// While the guest boots it answers nobody. What only one host sees counts when it is seen
+		// While the VM boots it answers nobody. What only one host sees counts when it is seen
 		// again.
 		if all[0].Name != "host" {
 			again++
@@ -447,7 +448,7 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 	}
 }
 
-// services waits until the guest has all services that the clients use: they do not start in one
+// services waits until the VM has all services that the clients use: they do not start in one
 // moment.
 func services(ctx context.Context, target string) error {
 	ctx, cancel := context.WithTimeout(ctx, bootLimit)
@@ -508,7 +509,7 @@ func (r *run) load(ctx context.Context, target string) error {
 	return nil
 }
 
-// trialPoll is how often the nodes hear that the trial goes on: well within their lease of a
+// trialPoll is how often the hosts hear that the trial goes on: well within their lease of a
 // minute.
 const trialPoll = 5 * time.Second
 
@@ -546,10 +547,10 @@ func (r *run) leave(ctx context.Context, how api.TrialLook, to string) (float64,
 	return r.goOn(ctx, to)
 }
 
-// goOn waits until the guest is active on a node and each client has got more from it there. It
-// returns the longest time that one waited.
+// goOn waits until the VM is active on a host and each client has got more from it there. It
+// returns the longest time that a client waited.
 func (r *run) goOn(ctx context.Context, active string) (float64, error) {
-	var before []client.Report // when the guest was active there
+	var before []client.Report // when the VM was active there
 	for end := time.Now().Add(moveLimit); ; {
 		t, err := r.look(ctx, false)
 		if err != nil {
@@ -592,7 +593,7 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 	}
 }
 
-// restart restarts colod on this host, whose guests run on.
+// restart restarts colod on this host, whose VMs run on.
 func (r *run) restart(ctx context.Context) error {
 	if _, err := r.clients.Mark(); err != nil {
 		return err

@@ -10,10 +10,12 @@ import (
 	"slices"
 )
 
+// This file reads a disk's partition table, which shows how the VM boots.
+
 // bootSectors are read to find a disk's partitions: the table of 128 of them ends there.
 const bootSectors = 64
 
-// partitions is what the kinds of a disk's partitions say of its guest.
+// partitions is what the kinds of a disk's partitions say of its VM.
 type partitions struct {
 	uefi    bool // it boots by UEFI only
 	windows bool
@@ -110,7 +112,7 @@ func gptEntries(b []byte) iter.Seq[[]byte] {
 	}
 }
 
-// reader reads what a guest sees of the image, which may have any format.
+// reader reads what a VM sees of the image, which may have any format.
 func (i *Image) reader(ctx context.Context, inUse bool) io.ReaderAt {
 	return &imageReader{ctx: ctx, image: i, inUse: inUse, blocks: map[int64][]byte{}}
 }

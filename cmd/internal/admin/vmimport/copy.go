@@ -33,8 +33,8 @@ func Copy(ctx context.Context, img *Image, to string, progress func(share float6
 	return nil
 }
 
-// copied is a whole copy. Until it is kept it has the name of an unfinished one, so that nobody
-// takes it for the disk of a guest.
+// copied is a whole copy of an image. Until it is kept it has the name of an unfinished one, so
+// that nobody takes it for the disk of a VM.
 type copied struct {
 	part, to string
 	file     *os.File // locked: no other import removes it
@@ -154,10 +154,10 @@ const unfinished = ".part"
 
 // claim makes the file of an unfinished copy, in place of that of an import that was killed. Nobody
 // else copies to it until it is closed. No link is followed: the directory belongs to the user that
-// guests run as, and this one is root.
+// VMs run as, and this one is root.
 func claim(part string) (*os.File, error) {
 	for range 10 { // a file may come or go in between
-		f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600) // nobody else reads a guest's disk
+		f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600) // nobody else reads a VM's disk
 		if err == nil {
 			if unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil || !holds(part, f) {
 				f.Close()
@@ -213,7 +213,7 @@ func removeLeft(part string) error {
 	return nil
 }
 
-// giveTo makes the owner of dir that of file, if the user may: the service that runs the guest is
+// giveTo makes the owner of dir that of file, if the user may: the service that runs the VM is
 // not root.
 func giveTo(file *os.File, dir string) error {
 	st, err := os.Stat(dir)

@@ -17,7 +17,7 @@ import (
 	"colod/qmp/disk"
 )
 
-// Place is where a pair is to run: what a machine does not say itself.
+// Place is where a VM is to run: what a [Machine] does not say itself.
 type Place struct {
 	Nodes  []config.PairNode
 	Bridge string   // of network cards for which the machine names none
@@ -27,8 +27,8 @@ type Place struct {
 	Env  map[string]string
 }
 
-// Describe writes the entry for pairs in colod.yaml, and checks it as colod does when it reads the
-// file.
+// Describe writes the entry for the list pairs in colod.yaml, and checks it as colod does when it
+// reads the file.
 func (m *Machine) Describe(at Place) (string, error) {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
@@ -153,7 +153,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 	return item.String(), nil
 }
 
-// listArgs returns what the guest needs of QEMU besides the keys of its entry.
+// listArgs returns what the VM needs of QEMU besides the keys of its entry.
 func (m *Machine) listArgs() (args []string) {
 	args = m.listIdentityArgs()
 	if m.Local {

@@ -176,7 +176,7 @@ func (m *Machine) processor(d *libvirtxml.Domain) error {
 type source struct {
 	Disk
 	bus string
-	// boot is its place among what the guest boots from, 0 if the domain gives it none.
+	// boot is the disk's place among what the VM boots from, 0 if the domain gives it none.
 	boot uint
 }
 
@@ -276,8 +276,8 @@ func insert(all []source, k source) []source {
 	return slices.Insert(all, at, k)
 }
 
-// bootFirst moves the disk that the guest boots from to the front: a pair's guest boots from its
-// first one.
+// bootFirst moves the disk that the VM boots from to the front: under colod, a VM boots from its
+// first disk.
 func bootFirst(all []source) []source {
 	first := -1
 	for i, k := range all {
@@ -291,7 +291,7 @@ func bootFirst(all []source) []source {
 	return slices.Concat(all[first:first+1], all[:first], all[first+1:])
 }
 
-// bus takes the disks over, and decides what they are connected to. A guest whose disks are all
+// bus takes the disks over, and decides what they are connected to. A VM whose disks are all
 // called sda, sdb and so on keeps these names. same is whether its SCSI controller is the one that
 // colod has, too.
 func (m *Machine) bus(all []source, same bool) {
@@ -431,8 +431,8 @@ func vlans(v *libvirtxml.DomainInterfaceVLan) string {
 	return "[" + strings.Join(all, ", ") + "]"
 }
 
-// place is where a card stays on the bus, as the guest names its interface after that; "" if it
-// cannot.
+// place is where a card stays on the bus, as the VM's operating system names its interface after
+// that; "" if it cannot.
 func (m *Machine) place(i *libvirtxml.DomainInterface) string {
 	number := func(p *uint) uint {
 		if p == nil {
@@ -454,7 +454,7 @@ func (m *Machine) place(i *libvirtxml.DomainInterface) string {
 	return ""
 }
 
-// others are devices and settings that a protected guest has not.
+// others handles the devices and settings that a protected VM does not have.
 func (m *Machine) others(d *libvirtxml.Domain) {
 	v := d.Devices
 	m.readScreen(d)

@@ -17,8 +17,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Newest refuses images of this node that the guest has gone on without elsewhere, or whose newest
-// writes are in overlays.
+// Newest refuses images of this host if the VM has continued elsewhere without them, or if their
+// newest writes are in overlays.
 func Newest(stateDir string, p *config.Pair) error {
 	l := guest.Disks(p, stateDir)
 	if !l.Replicates() {
@@ -37,8 +37,8 @@ func Newest(stateDir string, p *config.Pair) error {
 	return nil
 }
 
-// ToDomain is the way back: the domain for virsh define that runs a pair's guest, with its disks,
-// CDs and UEFI variables at the given paths. firmware is what boots a guest by UEFI, nil for BIOS.
+// ToDomain is the way back: the domain for virsh define that runs a VM of colod, with its disks,
+// CDs and UEFI variables at the given paths. firmware is what boots a VM by UEFI, nil for BIOS.
 func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (string, error) {
 	machine, options := hardware.SplitMachine(p.VM.Machine)
 	d := &libvirtxml.Domain{
@@ -122,7 +122,7 @@ func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (s
 			Target: &libvirtxml.DomainChannelTarget{VirtIO: &libvirtxml.DomainChannelTargetVirtIO{Name: agent.Port}},
 		}}
 	}
-	if p.VM.RebootCrashed() { // the devices that the guest knows
+	if p.VM.RebootCrashed() { // the devices that the VM knows
 		d.Devices.Panics = []libvirtxml.DomainPanic{{Model: "isa"}}
 		d.Devices.Watchdogs = []libvirtxml.DomainWatchdog{{Model: "i6300esb", Action: "reset"}}
 	}
@@ -171,8 +171,8 @@ func toHyperV() *libvirtxml.DomainFeatureHyperV {
 	}
 }
 
-// NotInDomain is what the guest of a pair has, and the domain of ToDomain has not, or not with
-// every libvirt.
+// NotInDomain lists what a VM has under colod, and the domain of ToDomain lacks, at least with some
+// versions of libvirt.
 func NotInDomain(p *config.Pair) (all []string) {
 	for i, n := range p.Cards() {
 		if len(n.VLAN) > 0 {

@@ -9,12 +9,12 @@ import (
 	"colod/qmp"
 )
 
-// Host is what a guest can have on this host, as far as the choice of its CPU model needs it.
+// Host is what a VM can have on this host, as far as the choice of its CPU model needs it.
 func Host(ctx context.Context) placement.Facts {
 	return placement.Facts{QEMU: "here", Guests: qmp.GuestCPUs(qmp.HostAbilities(ctx, "qemu-system-x86_64"), placement.CPUs)}
 }
 
-// FitHost gives the guest another machine type or CPU model if this host's QEMU does not have that
+// FitHost gives the VM another machine type or CPU model if this host's QEMU does not have that
 // of the source, as of a newer release. It also chooses the display.
 func (m *Machine) FitHost(ctx context.Context) {
 	m.fitCPU(ctx)

@@ -20,7 +20,7 @@ import (
 type Image struct {
 	Path    string
 	Format  string // qcow2, raw, vmdk, ...
-	Size    int64  // that the guest sees, bytes
+	Size    int64  // the size that the VM sees, in bytes
 	Backing string // file that it needs for what it does not hold itself; "" if there is none
 	// Others are all files besides Path that its content comes from, because a header names them:
 	// backing files and theirs, extents, a data file.

@@ -10,7 +10,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestPlantedLink: the directory of the images belongs to the user that guests run as. Nothing
+// TestPlantedLink: the directory of the images belongs to the user that VMs run as. Nothing
 // there makes root write to a file of the host.
 func TestPlantedLink(t *testing.T) {
 	need.Root(t)
@@ -89,7 +89,7 @@ func TestOwnerReads(t *testing.T) {
 	}
 }
 
-// TestNamedFiles: the guest of a raw disk can write a header that names a file of the host. Such a
+// TestNamedFiles: a VM with a raw disk can write a header that names a file of the host. Such a
 // file gets to the disk only if a person has said that the image has a header, and then it is
 // listed.
 func TestNamedFiles(t *testing.T) {
@@ -136,8 +136,8 @@ func TestInnerSnapshots(t *testing.T) {
 	}
 }
 
-// TestInterruptedCopies: what is left when the host fails before the guest runs from its copies is
-// no disk of a guest, and makes room for the next attempt.
+// TestInterruptedCopies: what is left when the host fails before the VM runs from its copies is
+// no disk of a VM, and makes room for the next attempt.
 func TestInterruptedCopies(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := images(t)

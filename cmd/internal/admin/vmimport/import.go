@@ -19,6 +19,8 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file inspects the sources of a VM's disks, CDs and UEFI variables, and copies them.
+
 // Fill looks at the source of each disk and CD, and chooses where its copy goes: DIR/NAME.qcow2,
 // DIR/NAME-vdb.qcow2 and so on. Nothing is written.
 func (m *Machine) Fill(ctx context.Context, dir string) error {
@@ -165,7 +167,7 @@ func (m *Machine) fillCDROMs(ctx context.Context, dir string) error {
 	return nil
 }
 
-// fillCD looks at the image of one CD. The guest gets a raw copy, so an image in another format is
+// fillCD looks at the image of one CD. The VM gets a raw copy, so an image in another format is
 // converted.
 func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
 	if d.Format != "raw" {
@@ -190,8 +192,8 @@ func (m *Machine) fillCD(ctx context.Context, d *Disk) error {
 	return refuseCD(preflight.CheckCD(d.Source))
 }
 
-// fillFirmware is Fill for the UEFI variables, which go to DIR/NAME-vars.fd. Those of a guest that
-// was never started are not there yet.
+// fillFirmware is Fill for the UEFI variables, which go to DIR/NAME-vars.fd. The variables of a VM
+// that was never started are not there yet.
 func (m *Machine) fillFirmware(ctx context.Context, dir string) error {
 	var size int64
 	for i := range m.NVRAM {
@@ -378,7 +380,7 @@ func (d Disk) Room(ctx context.Context, dir string) (need, free int64, err error
 	return d.image().room(ctx, dir)
 }
 
-// SameAsCopy fails if the guest sees other content on the copy than on the source.
+// SameAsCopy fails if the VM sees other content on the copy than on the source.
 func (d Disk) SameAsCopy(ctx context.Context) error {
 	if d.part != nil && d.part.packed {
 		return fmt.Errorf("%s is packed, and cannot be compared with its copy", d.Title())

@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file refuses to import disks that are in use, or that change while they are copied.
+
 // shutDownFirst is the cure for the disk of a running VM.
 const shutDownFirst = "a running VM uses it: shut that VM down first, and wait until it is off"
 
@@ -42,7 +44,7 @@ func stateOf(file string, current bool) (sourceState, bool) {
 	return sourceState{file, fileID{uint64(st.Dev_major), uint64(st.Dev_minor), st.Ino}, st.Size, st.Mtime}, true
 }
 
-// sourceStates looks at all files that the guest's disks and UEFI variables are copied from.
+// sourceStates looks at all files that the VM's disks and UEFI variables are copied from.
 func (m *Machine) sourceStates() (all []sourceState) {
 	for _, d := range slices.Concat(m.Disks, m.NVRAM) {
 		for _, file := range append([]string{d.Source}, d.files...) {

@@ -1,5 +1,5 @@
-// Package vmimport turns disk images and libvirt domains into descriptions of pairs, and pairs into
-// libvirt domains.
+// Package vmimport turns disk images and libvirt domains into descriptions of colod's VMs, and
+// colod's VMs into libvirt domains.
 package vmimport
 
 import (
@@ -21,11 +21,11 @@ import (
 	"colod/qmp/disk"
 )
 
-// Machine is the guest that a pair is to run, as far as its description needs it.
+// Machine is the VM that colod is to run, as far as the VM's description needs it.
 type Machine struct {
 	Name    string
 	Files   string // what the names of its copies begin with; "" for Name
-	UUID    string // that the guest sees; "" for none of its own
+	UUID    string // the UUID that the VM sees; "" for none of its own
 	Type    string // of QEMU's machine: pc, q35, or one with a version
 	CPU     string // "": the best that both hosts have is to be found out
 	SMP     int
@@ -36,12 +36,12 @@ type Machine struct {
 	Local   bool // the hardware clock has local time
 	Cards   []Card
 	Screen  bool // the source has one, or its system may need one to boot
-	Agent   bool // the guest has a port for its QEMU guest agent
+	Agent   bool // the VM has a port for its QEMU guest agent
 	Disks   []Disk
-	Bus     disk.Bus // with SCSI the guest knows its disks as sda, sdb, ..., not vda
+	Bus     disk.Bus // with SCSI the VM knows its disks as sda, sdb, ..., not vda
 	CDROMs  []Disk   // only read, and copied as raw images
-	Windows bool     // the guest's system
-	UEFI    bool     // the guest boots by UEFI, not BIOS
+	Windows bool     // the VM's operating system is Windows
+	UEFI    bool     // the VM boots by UEFI, not BIOS
 	NVRAM   []Disk   // its UEFI variables, if there are any: one file, which is copied as it is
 	InUse   bool     // Fill also looks at images that a running VM uses
 	Differs []string // what will differ from the source, or is not carried over
@@ -59,15 +59,15 @@ type Machine struct {
 	exposures  []string // those of Differs that take a shield from a network card
 	firewalled []string // the cards that have firewall=1 in Proxmox VE
 
-	mayLackVGA bool   // the source does not say that the guest has had a VGA display
+	mayLackVGA bool   // the source does not say that the VM has had a VGA display
 	display    string // QEMU's device for the screen; "" for VGA
 
 	domain    string   // its name in libvirt; "" for another source
 	isNew     bool     // colod create makes it
 	foreign   bool     // of another hypervisor than KVM
-	otherBoot bool     // the source does not say by which firmware the guest boots
-	onlyImage bool     // the source is a disk image, which says nothing of the guest
-	proven    disk.Bus // on which the guest has had the disk that it boots from; "" for another one
+	otherBoot bool     // the source does not say by which firmware the VM boots
+	onlyImage bool     // the source is a disk image, which says nothing of the VM
+	proven    disk.Bus // the bus on which the VM has had its boot disk; "" for another kind of bus
 	copies    []*copied
 	// prepare checks and unpacks what the disks are copied from; nil if there is nothing to do.
 	prepare func(ctx context.Context, dir string, progress Progress) error
@@ -77,7 +77,7 @@ type Machine struct {
 // step reads or writes: its holes are not copied.
 type Progress = func(d Disk, share float64)
 
-// Card is one network card of the guest.
+// Card is one network card of the VM.
 type Card struct {
 	MAC      net.HardwareAddr
 	Model    string // as config.Network.Model has it; "" for the usual one
@@ -89,16 +89,16 @@ type Card struct {
 	Bridge   string // "" if the source names none
 }
 
-// Disk is one disk of the guest.
+// Disk is one disk of the VM.
 type Disk struct {
 	Source string // image that is copied
 	Format string // of the source; "" if it is to be found out
 	Target string // such as vda; for messages
 	Path   string // of the copy
 	Size   int64  // bytes
-	Was    string // name in the guest, if Target is another one
+	Was    string // name in the VM, if Target is another one
 	Only   int64  // the copy has only this number of bytes; 0 for all
-	Serial string // that the guest sees; "" for none
+	Serial string // the serial number that the VM sees; "" for none
 	WWN    string // with 0x; "" for none
 	bus    string // in the source
 	Wake   string // command that makes the source appear if it is not there
@@ -137,8 +137,8 @@ func (m *Machine) differs(format string, args ...any) {
 
 const defaultSizeWarning = "the VM gets 1 processor and 1 GiB of memory: change vm.smp and vm.memory to what it needs"
 
-// SetMemory gives the guest the memory that the user has chosen. That withdraws the warning about
-// the default size of a disk image's guest.
+// SetMemory gives the VM the memory that the user has chosen. That withdraws the warning about the
+// default size of a VM that is made from a disk image.
 func (m *Machine) SetMemory(bytes int64) {
 	m.Memory = bytes
 	if i := slices.Index(m.Differs, defaultSizeWarning); i >= 0 {
@@ -146,7 +146,7 @@ func (m *Machine) SetMemory(bytes int64) {
 	}
 }
 
-// ForImage is the machine for a disk image that is all there is of a guest.
+// ForImage is the machine for a disk image that is all there is of a VM.
 func ForImage(name, path, format string) *Machine {
 	m := &Machine{
 		Type: "pc", SMP: 1, Memory: 1 << 30, Screen: true, mayLackVGA: true, otherBoot: true, onlyImage: true,
@@ -175,7 +175,7 @@ func ForNew(name, image string, diskSize int64, cds []string) *Machine {
 
 var notInNames = lazyre.New(`[^A-Za-z0-9._-]+`)
 
-// nameOf makes a pair's name of any text: letters, digits, dot, dash and underscore, at most 48. If
+// nameOf makes a VM's name of any text: letters, digits, dot, dash and underscore, at most 48. If
 // it has to leave out letters, a number that belongs to the text keeps the names of several VMs
 // apart.
 func nameOf(s string) string {
@@ -197,12 +197,12 @@ func nameOf(s string) string {
 	return fmt.Sprintf("%s-%08x", name, crc32.ChecksumIEEE([]byte(s)))
 }
 
-// call gives the machine the name of its source, as far as a pair can have it.
+// call gives the machine the name of its source, as far as a VM of colod can have that name.
 func (m *Machine) call(name string) {
 	if m.Name = nameOf(name); m.Name != name {
 		m.differs("the VM is called %s, because its name may have only letters from a to z, digits, dots, dashes and underscores (it was %q): --name chooses another", m.Name, name)
 	}
 }
 
-// BootBy says how the guest boots, whatever its disk looks like.
+// BootBy says how the VM boots, whatever its disk looks like.
 func (m *Machine) BootBy(uefi bool) { m.UEFI, m.otherBoot = uefi, false }

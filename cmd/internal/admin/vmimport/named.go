@@ -12,10 +12,10 @@ import (
 
 // namedFiles returns the files that the headers of a chain of images name, with links followed.
 //
-// Whoever may write an image can write a header into it: the guest of a raw disk, or the stranger
-// who made an appliance. Such a header could bring any file of the host to the guest's disk. So
-// doubt is an error unless a person has named the format, or the files are images beside one whose
-// name says that it has a header.
+// Whoever may write an image can write a header into it: a VM with a raw disk, or the stranger who
+// made an appliance. Such a header could bring any file of the host to the VM's disk. So doubt is
+// an error unless a person has named the format, or the files are images beside one whose name says
+// that it has a header.
 func namedFiles(path, format string, chain []imageInfo) (all []string, doubt error) {
 	confirmed := format != ""
 	for i := range chain {

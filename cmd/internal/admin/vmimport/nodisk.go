@@ -6,7 +6,9 @@ import (
 	"colod/coordinator/host/preflight"
 )
 
-// smallestDisk is less than any disk that a system is installed on, and the least that a pair's
+// This file refuses files that are no disk images, such as archives.
+
+// smallestDisk is less than any disk that a system is installed on, and the least that a VM's
 // disk may have.
 const smallestDisk = 1 << 20
 

@@ -13,7 +13,7 @@ import (
 )
 
 // volume is an NTFS file system, of which little more than names is read. Everything in it comes
-// from a guest, so nothing is believed without a look at its bounds.
+// from a VM, so nothing is believed without a look at its bounds.
 type volume struct {
 	disk    io.ReaderAt
 	start   int64 // on the disk, bytes

@@ -28,9 +28,9 @@ func IsServiceDir(dir string) bool {
 
 // Options are the user's choices for an import. Most are flags of colod import.
 type Options struct {
-	Daemon        daemon.Socket     // asked for the nodes and their CPU models
+	Daemon        daemon.Socket     // asked for the hosts and their CPU models
 	Config        string            // path of colod.yaml
-	Name          string            // of the pair; empty for that of the VM
+	Name          string            // the VM's name in colod; empty for the name in the source
 	Format        string            // of a disk image; empty to detect it
 	To            string            // directory for the copies
 	Bridge, Tap   string            // one name, or one for each network card with commas
@@ -39,7 +39,7 @@ type Options struct {
 	NVRAM         string            // file of UEFI variables
 	Disks, CDROMs []string          // further images
 	Nodes         []string          // NAME=ADDRESS
-	DefaultNodes  []config.PairNode // used without Nodes; nil for those of the first pair in Config, or else the connected ones
+	DefaultNodes  []config.PairNode // used without Nodes; nil for the hosts of the first VM in Config, or else the connected hosts
 	Check         bool              // nothing will be copied, so the VM may run
 	AllowExposure bool              // accept that the VM loses a packet filter, or that a pulled cable is plugged in
 }
@@ -90,7 +90,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	return text, nil
 }
 
-// addDisks gives the guest the disks of --disk.
+// addDisks gives the VM the disks of --disk.
 func (o *Options) addDisks(m *Machine) error {
 	for _, name := range o.Disks {
 		path, err := filepath.Abs(name)
@@ -102,7 +102,7 @@ func (o *Options) addDisks(m *Machine) error {
 	return nil
 }
 
-// addCDROMs gives the guest the CDs of --cdrom.
+// addCDROMs gives the VM the CDs of --cdrom.
 func (o *Options) addCDROMs(m *Machine) error {
 	for _, name := range o.CDROMs {
 		path, err := filepath.Abs(name)

@@ -21,7 +21,7 @@ type ovf struct {
 	// scopes are the envelope, the collections that hold the system, and the system. Each has
 	// sections.
 	scopes []*element
-	choice string // the deployment option that the guest gets
+	choice string // the deployment option that the VM gets
 	images []diskFiles
 }
 
@@ -218,11 +218,11 @@ func (o *ovf) readFirmware() {
 	o.Local = o.Local || o.Windows
 }
 
-// readSections are those that the import reads, or that say nothing about the guest.
+// readSections are the sections that the import reads, or that say nothing about the VM.
 var readSections = strings.Fields(`DiskSection NetworkSection DeploymentOptionSection VirtualHardwareSection OperatingSystemSection
 	ProductSection AnnotationSection BootOrderSection BootDeviceSection EulaSection`)
 
-// nameSections lists what the description asks for and the guest does not get. Unknown sections are
+// nameSections lists what the description asks for and the VM does not get. Unknown sections are
 // among that, so those of a later standard or of a vendor are listed too.
 func (o *ovf) nameSections() {
 	var keys, left []string
@@ -252,5 +252,5 @@ func (o *ovf) nameSections() {
 	}
 }
 
-// newVariables is said of a guest whose source has none.
+// newVariables is said of a VM whose source has no UEFI variables.
 const newVariables = "the VM gets new UEFI variables, and boots \\EFI\\BOOT\\BOOTX64.EFI of its disk"

@@ -30,7 +30,7 @@ type ovfDisk struct {
 	place [4]int64
 }
 
-// disks finds the image of each disk. The guest numbers them by controller and place.
+// disks finds the image of each disk. The VM numbers the disks by controller and place.
 func (o *ovf) disks(items []item) error {
 	var all []ovfDisk
 	used := map[*element]bool{}

@@ -61,7 +61,7 @@ const (
 	kindVolume      = "32"
 )
 
-// isDisk reports whether the item is a disk of the guest.
+// isDisk reports whether the item is a disk of the VM.
 func (i item) isDisk() bool {
 	switch i.kind() {
 	case kindExtent, kindLogicalDisk, kindVolume:
@@ -131,7 +131,7 @@ func (o *ovf) readHardware(items []item) error {
 		case kind == kindScreen, i["type"] == "video": // oVirt has a screen of kind 20; every appliance gets one
 		case i.isDisk(), kind == kindFloppy && i["hostresource"] == "", kind == kindOther && i["resourcesubtype"] == "vmware.vmci":
 		case kind == kindIDE, kind == kindSCSI, kind == kindStorage:
-		case kind == kindSerial && !hasSerial: // every guest has one
+		case kind == kindSerial && !hasSerial: // every VM has one
 			hasSerial = true
 		default:
 			o.differs("not carried over: %s", i.name())
@@ -207,7 +207,7 @@ func (o *ovf) readCard(i item, adapters []*element) {
 	}
 }
 
-// plug gives the guest the next network card of a VM of another hypervisor.
+// plug gives the VM the next network card that it has had under another hypervisor.
 func (m *Machine) plug(address, network string) {
 	at := len(m.Cards)
 	k := Card{MAC: hardware.MakeMAC(), other: true}

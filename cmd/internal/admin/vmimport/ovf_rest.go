@@ -31,7 +31,7 @@ func (o *ovf) nameRest(of string, rest options) {
 	}
 }
 
-// nameItemRest lists the other settings of a piece of hardware that the guest gets.
+// nameItemRest lists the other settings of a piece of hardware that the VM gets.
 func (o *ovf) nameItemRest(i item) {
 	rest := options(maps.Clone(i))
 	maps.DeleteFunc(rest, func(key, _ string) bool { return slices.Contains(readFields, key) })

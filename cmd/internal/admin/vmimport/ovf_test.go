@@ -82,7 +82,7 @@ const ofVirtualBox = `<?xml version="1.0"?>
 </Envelope>
 `
 
-// streamed makes a disk as appliances have it, and returns what a guest sees on it.
+// streamed makes a disk as appliances have it, and returns what a VM sees on it.
 func streamed(t *testing.T, dir string) (raw string, image []byte) {
 	t.Helper()
 	raw = filepath.Join(dir, "disk.raw")

@@ -133,7 +133,7 @@ func unnamed(dir string) (*os.File, error) {
 	return f, os.Remove(f.Name())
 }
 
-// spare is what unpacking leaves free: a guest whose image cannot grow is paused.
+// spare is what unpacking leaves free: a VM whose image cannot grow is paused.
 const spare = 1 << 30
 
 // filler writes what is unpacked to a file without a name, and stops before its file system is

@@ -15,7 +15,7 @@ import (
 	"colod/coordinator/site"
 )
 
-// choosePlace chooses the nodes, bridge and taps of a new pair.
+// choosePlace chooses the hosts, bridge and taps of a new VM.
 func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	at := Place{}
 	if len(m.Cards) > config.MaxCards {
@@ -79,8 +79,8 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	return at, nil
 }
 
-// findConnectedNodes returns the node self and the one that is connected with it. It returns nil if
-// the daemon is not that of self, or if there is no such node, or more than one.
+// findConnectedNodes returns the host self and the one that is connected with it. It returns nil if
+// the daemon is not that of self, or if there is no such host, or more than one.
 func (o *Options) findConnectedNodes(ctx context.Context, self string) []config.PairNode {
 	cl, err := o.Daemon.FetchCluster(ctx)
 	if err != nil || cl.Node != self {
@@ -100,12 +100,12 @@ func (o *Options) findConnectedNodes(ctx context.Context, self string) []config.
 	return append(here, others...)
 }
 
-// NewPairNode returns a node of the cluster as an item of a pair's list nodes.
+// NewPairNode returns a host of the cluster as an item of a VM's list nodes.
 func NewPairNode(n *api.ClusterNode) config.PairNode {
 	return config.PairNode{Name: n.Name, Address: n.Address, Paths: n.Node.Paths}
 }
 
-// assignBridges puts the guest's network cards on the bridges of --bridge. A single name for
+// assignBridges puts the VM's network cards on the bridges of --bridge. A single name for
 // several cards applies to the cards for which the source names no bridge.
 func (o *Options) assignBridges(m *Machine, at *Place) error {
 	names := strings.Split(o.Bridge, ",")

@@ -132,7 +132,7 @@ func fromProxmox(text, storages []byte, id string, backup func(drive string) *Di
 	if len(snapshots) > 0 {
 		p.differs("snapshots of the VM are not carried over: %s", strings.Join(snapshots, ", "))
 	}
-	for _, n := range []string{"parent", "snaptime", "meta", "digest", "tags"} { // say nothing of the guest
+	for _, n := range []string{"parent", "snaptime", "meta", "digest", "tags"} { // these keys say nothing of the VM
 		delete(p.left, n)
 	}
 	if p.left["numa"] == "0" { // the web page writes it for every VM
@@ -336,7 +336,7 @@ func (p *proxmox) disks() error {
 			p.differs("disk %s, which the VM does not use, is not carried over: %s", name, p.left.take(name))
 		}
 	}
-	// The guest numbers disks of one bus in their order.
+	// The VM numbers disks of one bus in their order.
 	for i := range all {
 		if all[i].bus != all[0].bus {
 			break
@@ -412,8 +412,8 @@ func (p *proxmox) cards() error {
 		if k.Bridge == "" {
 			p.differs("network card %s is behind the NAT of its host: it joins a bridge instead, so its address must be one of that network", name)
 		}
-		// Proxmox VE puts the first cards there. With q35 they are behind a bridge that this guest
-		// has not.
+		// Proxmox VE puts the first cards there. With q35 they are behind a bridge that the VM does
+		// not have under colod.
 		if n, _ := strconv.Atoi(m[1]); n < 6 && !strings.Contains(p.Type, "q35") {
 			k.PCI = fmt.Sprintf("%02x.0", 0x12+n)
 		} else {

@@ -5,11 +5,11 @@ import (
 	"colod/qmp/disk"
 )
 
-// getsEntropyDevice reports whether the guest is given a virtio-rng device. Windows, and a guest
+// getsEntropyDevice reports whether the VM is given a virtio-rng device. Windows, and a VM
 // that needs IDE, may have no driver for it.
 func (m *Machine) getsEntropyDevice() bool { return !m.Windows && m.Bus != disk.IDE }
 
-// hideRDRAND lets both copies draw the same random numbers. A guest without the entropy device
+// hideRDRAND lets both copies draw the same random numbers. A VM without the entropy device
 // keeps the instruction, so that it does not lose a source of entropy.
 func (m *Machine) hideRDRAND() {
 	if m.CPU == "" || !m.getsEntropyDevice() || !qmp.HasRDRAND(m.CPU) {

@@ -10,6 +10,8 @@ import (
 	"sync"
 )
 
+// This file lists the settings of a libvirt domain that the import does not carry over.
+
 // read are the elements of a libvirt domain that the import reads, each with the attributes that it
 // reads. Everything else is listed as not carried over, so what libvirt adds one day is, too.
 // ATTRIBUTE=A|B means that only these values are carried over, and =A|B those of the text. /**
@@ -103,8 +105,8 @@ domain/devices/watchdog domain/devices/shmem domain/devices/parallel domain/devi
 domain/devices/interface/virtualport domain/devices/interface/filterref domain/devices/interface/bandwidth
 `
 
-// hosts are elements that are no settings of the guest: libvirt makes them itself for the host that
-// it runs on, or they place a device that the guest has elsewhere.
+// hosts are the elements of a domain that are no settings of the VM: libvirt makes them itself for
+// the host that it runs on, or they place a device that the VM has elsewhere.
 const hosts = `
 domain/resource domain/seclabel domain/devices/emulator domain/devices/audio domain/devices/disk/address domain/devices/controller/address
 domain/devices/controller/target domain/devices/serial/address domain/devices/input/address domain/devices/memballoon/address

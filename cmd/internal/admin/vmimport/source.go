@@ -58,7 +58,7 @@ func readSourceFile(ctx context.Context, source, format string) (*Machine, error
 	n, _ := f.ReadAt(head, 0) // the reader of images says why a file cannot be read
 	switch kind := KindOf(head[:n]); {
 	case format != "" && (kind == KindOther || !IsText(head[:n])):
-		// The guest of a raw disk decides what its first bytes look like.
+		// A VM with a raw disk decides what the disk's first bytes look like.
 	case kind == KindDomain, kind == KindProxmox:
 		return readDescription(f, source)
 	default:

@@ -43,7 +43,7 @@ const domain = `<domain type='kvm' id='3'>
 </domain>
 `
 
-// node is the configuration of a node up to its pairs.
+// node is the configuration of a host up to its list of VMs.
 const node = `node: a
 listen: 198.51.100.1:7420
 tls: {ca: ca.pem, cert: a.pem, key: a.key}
@@ -170,7 +170,7 @@ func TestThereAndBack(t *testing.T) {
 	}
 }
 
-// TestExported: a guest keeps its processor and its screen on the way back, and what libvirt cannot
+// TestExported: a VM keeps its processor and its screen on the way back, and what libvirt cannot
 // take over is named.
 func TestExported(t *testing.T) {
 	c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+`  - name: web1
@@ -209,7 +209,7 @@ func TestExportedTrunk(t *testing.T) {
 	}
 }
 
-// TestNewest: who exports from a node whose disks are old is sent to the other one.
+// TestNewest: a user who exports from a host whose disks are old is sent to the other host.
 func TestNewest(t *testing.T) {
 	c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+`  - name: web1
     nodes: [{name: a, address: "198.51.100.1:7420"}, {name: b, address: "198.51.100.2:7420"}]
@@ -240,7 +240,7 @@ func TestNewest(t *testing.T) {
 	}
 }
 
-// TestDiskBus: a guest whose disks are called sda, sdb and so on keeps these names, and is told of
+// TestDiskBus: a VM whose disks are called sda, sdb and so on keeps these names, and is told of
 // the driver that it needs.
 func TestDiskBus(t *testing.T) {
 	const controller = "<controller type='scsi' index='0' model='virtio-scsi'/>"
@@ -344,8 +344,8 @@ func TestSeveralCards(t *testing.T) {
 	}
 }
 
-// TestBootDisk: a pair's guest boots from its first disk, and has the others in the order of their
-// names, as libvirt has them.
+// TestBootDisk: under colod, a VM boots from its first disk, and has the others in the order of
+// their names, as libvirt has them.
 func TestBootDisk(t *testing.T) {
 	disk := func(name, bus, more string) string {
 		return fmt.Sprintf("<disk type='file' device='disk'><source file='/d/%s'/><target dev='%[1]s' bus='%s'/>%s</disk>", name, bus, more)
@@ -381,7 +381,7 @@ func TestBootDisk(t *testing.T) {
 	}
 }
 
-// TestNamesWhatIsLost: an import lists each part of the machine that a guest may miss.
+// TestNamesWhatIsLost: an import lists each part of the machine that a VM may miss.
 func TestNamesWhatIsLost(t *testing.T) {
 	for add, want := range map[string]string{
 		"<target dev='vdb' bus='virtio'/>":                                                                      "", // as it is
@@ -482,7 +482,7 @@ func TestInUse(t *testing.T) {
 	}
 }
 
-// TestNoDisk: qemu-img takes every file for a raw disk. A guest cannot start from an archive.
+// TestNoDisk: qemu-img takes every file for a raw disk. A VM cannot start from an archive.
 func TestNoDisk(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
@@ -589,7 +589,7 @@ func TestPartMissing(t *testing.T) {
 	}
 }
 
-// TestForeignImage: a guest of another hypervisor is told of the drivers that it needs.
+// TestForeignImage: a VM of another hypervisor is told of the drivers that it needs.
 func TestForeignImage(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()
@@ -606,7 +606,7 @@ func TestForeignImage(t *testing.T) {
 	}
 }
 
-// TestFitHost: a guest gets a machine that this host's QEMU has.
+// TestFitHost: a VM gets a machine that this host's QEMU has.
 func TestFitHost(t *testing.T) {
 	need.QEMU(t)
 	for had, want := range map[string]string{"pc-q35-99.0": "q35", "pc-i440fx-99.0": "pc", "pc-i440fx-7.2": "pc-i440fx-7.2", "q35": "q35", "pc": "pc"} {
@@ -661,7 +661,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestUEFI: a guest that boots by UEFI keeps its variables, there and back.
+// TestUEFI: a VM that boots by UEFI keeps its variables, there and back.
 func TestUEFI(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	dir := t.TempDir()

@@ -13,7 +13,7 @@ import (
 // hyperV are the flags of a CPU model by which Windows knows that it runs in a VM. It then needs
 // less time for its clock, timers, locks and interrupts. Only KVM has them. Each is in the state
 // that a checkpoint carries, or the same on all hosts. hv_reenlightenment is not among them: QEMU
-// refuses the state of a guest that uses it, unless both hosts' time stamp counters have one
+// refuses the state of a VM that uses it, unless both hosts' time stamp counters have one
 // frequency.
 const hyperV = ",hv_relaxed,hv_vapic,hv_spinlocks=0x1fff,hv_vpindex,hv_runtime,hv_time,hv_synic,hv_stimer,hv_frequencies,hv_tlbflush,hv_ipi"
 
@@ -38,7 +38,7 @@ func findWindows(d io.ReaderAt, volumes []int64) (is windowsFiles) {
 			continue
 		}
 		// Windows puts a driver there when it has found its device, and virt-v2v when it prepares a
-		// guest for KVM.
+		// VM for KVM.
 		drivers := v.folder("windows", "system32", "drivers")
 		if drivers == nil {
 			continue
@@ -80,7 +80,7 @@ func (m *Machine) rejectHibernated(ctx context.Context) error {
 	return nil
 }
 
-// lookInside finds out from the first disk what the guest needs, as far as its source does not say
+// lookInside finds out from the first disk what the VM needs, as far as its source does not say
 // it.
 func (m *Machine) lookInside(ctx context.Context) {
 	if len(m.Disks) == 0 || !m.otherBoot && !m.onlyImage && !m.foreign && !m.Windows {

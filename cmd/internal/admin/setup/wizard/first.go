@@ -205,8 +205,8 @@ func isConnected(ctx context.Context, cl *api.Cluster, destination string) bool 
 // lookUpHost is a variable for tests.
 var lookUpHost = net.DefaultResolver.LookupHost
 
-// reportConfigured reports on a host that is connected with the nodes up. It fails if the witness
-// cannot be used.
+// reportConfigured reports on a host that is connected with the other hosts in up. It fails if the
+// witness cannot be used.
 func (w *Wizard) reportConfigured(ctx context.Context, cl *api.Cluster, up []string) error {
 	if err := w.checkWitness(ctx, cl); err != nil {
 		return addWitnessAdvice(fmt.Errorf("host %s is connected to host %s, but %w", cl.Node, strings.Join(up, ", host "), err))

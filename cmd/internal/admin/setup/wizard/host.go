@@ -125,7 +125,7 @@ func (w *Wizard) configureHost(ctx context.Context, n setup.Node, g *setup.Grant
 	return daemon.Systemctl(ctx, "enable", "--now", "colod")
 }
 
-// awaitConnection waits until the daemon reaches etcd and the other host. It returns the nodes that
+// awaitConnection waits until the daemon reaches etcd and the other host. It returns the hosts that
 // are up.
 func (w *Wizard) awaitConnection(ctx context.Context, other string) ([]string, error) {
 	last := errors.New("colod does not answer yet")
@@ -164,7 +164,7 @@ func (w *Wizard) warnOfVendors(cl *api.Cluster) {
 	}
 }
 
-// listPeersUp returns the other nodes that are up.
+// listPeersUp returns the other hosts that are up.
 func listPeersUp(cl *api.Cluster) (up []string) {
 	for _, n := range cl.Nodes {
 		if n.Name != cl.Node && n.Up {

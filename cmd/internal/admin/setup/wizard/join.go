@@ -27,7 +27,7 @@ func (w *Wizard) Join(ctx context.Context, code setup.Code) error {
 	return w.joinHost(ctx, code)
 }
 
-// joinHost sets up this host as another node of the cluster.
+// joinHost sets up this host as another host of the cluster.
 func (w *Wizard) joinHost(ctx context.Context, code setup.Code) error {
 	there, err := fileExists(setup.Config)
 	if err != nil {

@@ -52,7 +52,7 @@ func (w *Wizard) checkWitness(ctx context.Context, cl *api.Cluster) error {
 	return checkWitnessIdentity(ctx, w.configured)
 }
 
-// checkWitnessIdentity returns a *witnessError if etcd is not the cluster that the node of cfg has
+// checkWitnessIdentity returns a *witnessError if etcd is not the cluster that the host of cfg has
 // used. The daemon notices that only at its next check, seconds later. All other faults are left
 // to the daemon. cfg may be nil.
 func checkWitnessIdentity(ctx context.Context, cfg *config.Config) error {

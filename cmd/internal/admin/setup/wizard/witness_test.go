@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// serveDaemon returns the socket of a daemon that answers with cl, and whose arbiter is as part
+// serveDaemon returns the socket of a daemon that answers with cl, and whose witness is as part
 // says.
 func serveDaemon(t *testing.T, cl *api.Cluster, part api.SupervisedPart) daemon.Socket {
 	part.Part = "arbiter"
