@@ -21,7 +21,7 @@ import (
 	"colod/internal/vmid"
 )
 
-// offerNight is the API of node a, whose guest web1 has the status first at the start of a command,
+// offerNight is the API of host a, whose VM web1 has the status first at the start of a command,
 // and later from then on. It returns the outcomes that are reported to it.
 func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket string, reported chan api.BackupOutcome) {
 	t.Helper()
@@ -60,7 +60,7 @@ func offerIdentified(t *testing.T, raw string, now time.Time) (socket string) {
 	return socket
 }
 
-// TestNightly: a guest gets one backup a day from the host that runs it, and failures are reported.
+// TestNightly: a VM gets one backup a day from the host that runs it, and failures are reported.
 func TestNightly(t *testing.T) {
 	raw, file, now := filepath.Join(t.TempDir(), "raw"), filepath.Join(t.TempDir(), "colod.yaml"), time.Now()
 	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))

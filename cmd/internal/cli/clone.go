@@ -51,7 +51,7 @@ type cloned struct {
 	Disk   int    `json:"disk"`
 	Path   string `json:"path"`
 	Format string `json:"format"`
-	Size   int64  `json:"size"` // that a guest sees, bytes
+	Size   int64  `json:"size"` // the size that a VM sees, in bytes
 }
 
 func (c snapshotCommands) clone(ctx context.Context, pair, name, to string) error {
@@ -97,7 +97,7 @@ func (c snapshotCommands) cloneDisk(ctx context.Context, pair, name string, d ap
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, fmt.Errorf("%s exists: choose another name", path))
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".part-*") // nobody else reads a guest's disk
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".part-*") // nobody else reads a VM's disk
 	if err != nil {
 		return err
 	}

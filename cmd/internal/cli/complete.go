@@ -15,7 +15,7 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// completePairs makes the shell complete the names of pairs wherever a
+// completePairs makes the shell complete the names of VMs wherever a
 // command takes one.
 func (c *cli) completePairs(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {

@@ -97,8 +97,8 @@ It does not shut the VM down, and warns if it still runs.`,
 	return cmd
 }
 
-// warnIfRunning warns if the guest of a removed pair runs. The file can be edited without a daemon,
-// so one that does not answer is no error.
+// warnIfRunning warns if a VM that was removed from the file still runs. The file can be edited
+// without a daemon, so a daemon that does not answer is no error.
 func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

@@ -21,7 +21,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// consoleSite is two nodes with a protected guest, whose primary is on a.
+// consoleSite is two hosts with a protected VM, whose primary is on a.
 type consoleSite struct {
 	*platformtest.Site
 	t      *testing.T
@@ -33,7 +33,7 @@ type consoleSite struct {
 
 func newConsoleSite(t *testing.T) *consoleSite { return startSite(t, platformtest.NewSite(t)) }
 
-// newScreenSite is the same with a guest that has a screen.
+// newScreenSite is the same with a VM that has a screen.
 func newScreenSite(t *testing.T) *consoleSite {
 	site := platformtest.NewSite(t)
 	site.VMYAML = ", screen: true"
@@ -141,7 +141,7 @@ func TestConsoleOnATerminal(t *testing.T) {
 	}
 }
 
-// TestConsoleInAScript: what comes in is typed, what the guest prints then comes out, and nothing
+// TestConsoleInAScript: what comes in is typed, what the VM prints then comes out, and nothing
 // else.
 func TestConsoleInAScript(t *testing.T) {
 	s := newConsoleSite(t)

@@ -18,7 +18,7 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// crashLines is how much of the console of a crashed guest is shown.
+// crashLines is how much of the console of a crashed VM is shown.
 const crashLines = 25
 
 func (c vmCommands) crashesCommand() *cobra.Command {

@@ -164,7 +164,7 @@ Without a size, the disks of an unprotected VM get the sizes of this host's conf
 	return cmd
 }
 
-// enlargeDisk changes a disk's size in the site, and waits until a running guest has it.
+// enlargeDisk changes a disk's size in the site, and waits until a running VM has it.
 func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout time.Duration) error {
 	name := change.Pair
 	answer, err := c.sendChange(ctx, change)

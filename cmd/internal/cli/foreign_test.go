@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// evilText is what a guest, a file or another node may put into the text that a command shows.
+// evilText is what a VM, a file or another host may put into the text that a command shows.
 const evilText = "\x1b[2J\x1b]0;owned\x07 all is well"
 
 // TestErrorsArePlainText: what a command prints of others' words cannot take the terminal over.

@@ -12,8 +12,8 @@ import (
 	"colod/internal/util/statefile"
 )
 
-// TestHook: a VM with a network card of a guest of colod is not started by others, whatever else is
-// wrong; every other VM is.
+// TestHook: a VM with a network card of one of colod's VMs is not started by other programs,
+// whatever else is wrong; every other VM is.
 func TestHook(t *testing.T) {
 	dir := t.TempDir()
 	put := func(name, text string) string {

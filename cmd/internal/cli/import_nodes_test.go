@@ -8,7 +8,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestImportFindsTheHosts: before the first guest, the nodes are this one and the one connected to
+// TestImportFindsTheHosts: before the first VM, the hosts are this one and the one connected to
 // it.
 func TestImportFindsTheHosts(t *testing.T) {
 	need.Programs(t, "qemu-img")

@@ -18,7 +18,7 @@ import (
 
 // The tests of this file run the program, with files that other tools have made.
 
-// importDir is a directory with the files of a VM. data.raw is what the guest sees on its disk.
+// importDir is a directory with the files of a VM. data.raw is what the VM sees on its disk.
 type importDir struct {
 	*testing.T
 	path string
@@ -43,7 +43,7 @@ func (d importDir) write(name, text string) {
 	must.OK(d, os.WriteFile(filepath.Join(d.path, name), []byte(text), 0o600))
 }
 
-// command runs a script of bash. In it, import is colod import with nodes, bridge and directory,
+// command runs a script of bash. In it, import is colod import with hosts, bridge and directory,
 // and disk FORMAT FILE [OPTION...] converts data.raw.
 func (d importDir) command(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-euc", `PATH=$PWD/bin:$PATH
@@ -132,7 +132,7 @@ const (
 	seed       = `echo '#cloud-config' >user-data; genisoimage -quiet -V cidata -J -r -o seed.iso user-data; qemu-img convert -O qcow2 seed.iso seed.qcow2; `
 )
 
-// TestImportImages: the copy of each format of image has the guest's data.
+// TestImportImages: the copy of each format of image has the VM's data.
 func TestImportImages(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()
@@ -206,7 +206,7 @@ func TestImportBackups(t *testing.T) {
 	}
 }
 
-// TestImportCDs: the guest gets a CD's content, whichever format its image has, and whoever names
+// TestImportCDs: the VM gets a CD's content, whichever format its image has, and whoever names
 // it.
 func TestImportCDs(t *testing.T) {
 	need.Programs(t, "qemu-img", "genisoimage")
@@ -222,7 +222,7 @@ func TestImportCDs(t *testing.T) {
 	}
 }
 
-// TestImportRefused: input that would give the guest old, torn or foreign data is refused with the
+// TestImportRefused: input that would give the VM old, torn or foreign data is refused with the
 // cause.
 func TestImportRefused(t *testing.T) {
 	need.Programs(t, "qemu-img")

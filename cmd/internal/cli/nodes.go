@@ -91,13 +91,13 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 	}
 }
 
-// printCluster shows all pairs, each with what its nodes see.
+// printCluster shows all VMs, each with what its hosts see.
 func printCluster(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "VM\tPRIMARY\tSECONDARY\tGEN\tPROTECTED\tHOSTS")
 	for _, p := range cl.Pairs {
 		if pair.IsDeleted(p.Record) && len(p.Views) == 0 {
-			continue // the record outlives a removed guest, so that no old file starts it
+			continue // the record outlives a removed VM, so that no old file starts it
 		}
 		protected := "no"
 		var nodes []string
@@ -136,9 +136,9 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 	}
 }
 
-// safe is what another node says, fit for a terminal; "none" if it says nothing.
+// safe is what another host says, fit for a terminal; "none" if it says nothing.
 func safe(s string) string { return termsafe.Line(display.OrNone(s)) }
 
-// staleView is the age from which on what a node says is shown with it: three
-// times that between two writings.
+// staleView is the age from which on a host's report is shown with its age: three times the
+// interval between two reports.
 const staleView = 30 * time.Second

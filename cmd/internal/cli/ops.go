@@ -18,6 +18,9 @@ import (
 	"colod/internal/util/jsonl"
 )
 
+// This file has what the commands share to ask the daemon, and the commands for checkpoints,
+// failovers and shutdowns.
+
 // defaultSocket is the API socket of a default configuration.
 const defaultSocket = "/run/colod/api.sock"
 
@@ -31,8 +34,8 @@ func (c *cli) client() *api.Client { return api.NewClient(c.socket) }
 
 func (c *cli) daemon() daemon.Socket { return daemon.Socket(c.socket) }
 
-// fetchStatus returns the node's status, with only the pair that args name if they name one. That
-// pair's status may be another host's.
+// fetchStatus returns the host's status, with only the VM that args name if they name one. That
+// VM's status may be another host's.
 func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
 	if len(args) == 1 {
 		return c.daemon().FindPairStatus(ctx, args[0])
@@ -86,7 +89,7 @@ func unfinished(err error, what string, timeout time.Duration) error {
 	return daemon.MarkUnreachable(fmt.Errorf("%s: %w", what, err))
 }
 
-// onePair is the pair that a command is about: the named one, or the only one.
+// onePair is the VM that a command is about: the named one, or the only one.
 func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
 	if len(args) == 1 {
 		return args[0], nil
@@ -119,7 +122,7 @@ func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) 
 	return c.onePair(ctx, args)
 }
 
-// opCommand is a command that asks the daemon for an operation on a pair. Further flags may fill
+// opCommand is a command that asks the daemon for an operation on a VM. Further flags may fill
 // the request.
 func (c *cli) opCommand(name string, op pair.Op, req *api.OpRequest, short, long, example string) *cobra.Command {
 	var timeout time.Duration
@@ -148,7 +151,7 @@ every other host that could run the VM is off, or cannot reach any client.
 If another host has taken over meanwhile, colod ends the VM here as soon as the witness
 is back.`
 
-// loses is what a start of the guest from this node's disks would lose, as a paragraph behind a
+// loses is what a start of the VM from this host's disks would lose, as a paragraph behind a
 // warning; "" if no such start is possible, or if colod does not answer, which the request itself
 // reports.
 func (c vmCommands) loses(ctx context.Context, name string) string {

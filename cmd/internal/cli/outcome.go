@@ -32,26 +32,26 @@ func (c *cli) showOutcome(op pair.Op, st *api.PairStatus) error {
 	return err
 }
 
-// formatOutcome says where the guest runs after an operation. It avoids the state, which is that of
-// the node that was asked: a successful switchover leaves that node "fenced".
+// formatOutcome says where the VM runs after an operation. It avoids the state, which is that of
+// the host that was asked: a successful switchover leaves that host "fenced".
 func formatOutcome(op pair.Op, st *api.PairStatus) string {
 	switch {
 	case st.Problem != "": // all other values may be old
 		return st.Pair + ": " + st.Problem
-	case op == pair.OpRelease: // the pair is stopped, but its guest is not
+	case op == pair.OpRelease: // colod has released the VM, but its QEMU keeps running
 		return st.Pair + ": " + st.Reason
 	case op == pair.OpStop && st.Ended == verdict.Stopped && st.Killed == "":
 		return st.Pair + " is stopped"
 	case st.Speaker == "" || st.State == pair.Stopped.String() || st.State == pair.Idle.String():
 		return fmt.Sprintf("%s is %s: %s", st.Pair, pair.Word(st.State), st.Reason)
-	case op == pair.OpStop: // the primary has answered before this node has seen the end
+	case op == pair.OpStop: // the primary has answered before this host has seen the end
 		return st.Pair + " is stopped"
 	}
 	verb, protection := "runs", "not protected"
 	switch op {
 	case pair.OpSwitchover, pair.OpFailover, pair.OpForce, pair.OpMigrate, pair.OpStart, pair.OpAdopt:
 		verb, protection = "now runs", "not protected yet"
-	case pair.OpPause: // st.Paused is about this node's VM, and a switchover leaves the old one paused
+	case pair.OpPause: // st.Paused is about this host's QEMU, and a switchover leaves the old primary paused
 		verb = "is paused"
 	}
 	if st.Standby != "" && (st.Protected() || st.State == pair.Standby.String()) {
@@ -60,7 +60,7 @@ func formatOutcome(op pair.Op, st *api.PairStatus) string {
 	return fmt.Sprintf("%s %s on host %s, %s", st.Pair, verb, st.Speaker, protection)
 }
 
-// showDeleted reports a deleted guest, and the images that stay. file is this node's configuration.
+// showDeleted reports a deleted VM, and the images that stay. file is this host's configuration.
 func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 	if c.json {
 		c.printJSON(st)
@@ -81,7 +81,7 @@ func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 		lines = []string{fmt.Sprintf("%s is deleted. If it has disk images, they stay on %s: see disks in its entry in colod.yaml.", st.Pair, where)}
 	case len(disks) == 0:
 		lines = []string{st.Pair + " is deleted. It has no disk images."}
-	default: // each node has its own paths
+	default: // each host has its own paths
 		lines = []string{fmt.Sprintf("%s is deleted. Its disk images stay on %s. On host %s they are:", st.Pair, where, st.Node)}
 		for _, d := range disks {
 			line := "  " + d.Path
@@ -100,7 +100,7 @@ func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 	return nil
 }
 
-// removeGuest takes a deleted guest from the site, and reports what each host has deleted.
+// removeGuest takes a deleted VM from the site, and reports what each host has deleted.
 func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, images bool) error {
 	answer, err := c.sendChange(ctx, api.SiteChange{Pair: st.Pair, Remove: true, Images: images})
 	if err != nil {
@@ -130,7 +130,7 @@ func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, images 
 	return nil
 }
 
-// findDisks returns the disks of a pair, if file is the configuration of its node and has the pair.
+// findDisks returns the disks of a VM, if file is the configuration of its host and has the VM.
 func findDisks(file string, st *api.PairStatus) (disks []config.Disk, known bool) {
 	cfg, err := settings.LoadConfig(file)
 	if err != nil || cfg.Node != st.Node {

@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestOutcomeNamesTheHost: an operation reports where the guest runs, whichever node was asked.
+// TestOutcomeNamesTheHost: an operation reports where the VM runs, whichever host was asked.
 func TestOutcomeNamesTheHost(t *testing.T) {
 	for _, c := range []struct {
 		line string
@@ -46,7 +46,7 @@ func TestOutcomeNamesTheHost(t *testing.T) {
 	}
 }
 
-// TestDeleteNamesTheImages: the paths come only from the configuration of the node that answered.
+// TestDeleteNamesTheImages: the paths come only from the configuration of the host that answered.
 func TestDeleteNamesTheImages(t *testing.T) {
 	socket := serveAnswer(t, api.PairStatus{
 		Pair: "guest1", Node: "a", State: "stopped", Peers: []api.Peer{{Node: "b"}}, Reason: "deleted by an operator: ended by an operator",

@@ -90,7 +90,8 @@ colod does this automatically, unless auto_protect is off.`,
 	return cmd
 }
 
-// protectVM shows the plan for a VM, asks for confirmation, and makes a protected pair of it.
+// protectVM shows the plan for a VM, asks for confirmation, and moves the VM under colod's
+// protection.
 func (c *cli) protectVM(cmd *cobra.Command, from *protect.Source, o protectOptions) error {
 	ctx, stop := untilHangup(cmd.Context())
 	defer stop()

@@ -370,7 +370,7 @@ func TestNoUndoOfVMThatMayRun(t *testing.T) {
 	}
 }
 
-// TestProtectNames: a name means a pair, or the only VM that has it.
+// TestProtectNames: a name means a VM of colod, or the only VM of a hypervisor that has it.
 func TestProtectNames(t *testing.T) {
 	s := newProtectSite(t)
 	t.Chdir(s.dir)
@@ -390,7 +390,8 @@ func TestProtectNames(t *testing.T) {
 	}
 }
 
-// TestProtectAppliance: an appliance becomes a pair. If that fails, no copy of its disk stays.
+// TestProtectAppliance: an appliance becomes a protected VM. If that fails, no copy of its disk
+// stays.
 func TestProtectAppliance(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	s := newProtectSite(t)

@@ -7,7 +7,7 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestImportLetsBothCopiesDrawAlike: a guest loses RDRAND only where it gets another source of
+// TestImportLetsBothCopiesDrawAlike: a VM loses RDRAND only where it gets another source of
 // entropy.
 func TestImportLetsBothCopiesDrawAlike(t *testing.T) {
 	need.Programs(t, "qemu-img")

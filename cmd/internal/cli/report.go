@@ -79,7 +79,7 @@ func (f *reportFlags) filter(now time.Time) (report.Filter, error) {
 	return out, nil
 }
 
-// read calls take with the chosen reports of the pair that args name, or the only one.
+// read calls take with the chosen reports of the VM that args name, or of the only VM.
 func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter report.Filter, take func(*report.Report) error) error {
 	fn := func(r *report.Report) error {
 		if f.isRaw {

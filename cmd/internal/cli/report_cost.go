@@ -18,12 +18,12 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// protectionCost is what protection costs a guest by what it did lately.
+// protectionCost is what protection costs a VM by what it did lately.
 type protectionCost struct {
 	Hours       float64            `json:"hours"` // that the figures are of
 	Checkpoints map[string]float64 `json:"checkpoints_per_hour"`
 	All         float64            `json:"all_checkpoints_per_hour"`
-	StopShare   float64            `json:"stop_share"`            // of the time in which the guest was paused, 0 to 1
+	StopShare   float64            `json:"stop_share"`            // the share of the time in which the VM was paused, 0 to 1
 	WaitShare   float64            `json:"wait_share"`            // of the time in which output waited for a checkpoint to be requested, 0 to 1
 	AheadShare  float64            `json:"ahead_share,omitempty"` // of the rest, in which the VM ran and its output waited for the secondary to load one
 	DelayP50US  float64            `json:"delay_p50_us"`
@@ -38,7 +38,7 @@ type protectionCost struct {
 
 	LongestPauseMS float64 `json:"longest_pause_ms"`
 	MaxPauseMS     float64 `json:"max_pause_ms,omitempty"` // checkpoint.max_pause
-	// SlowedSeconds is for how long the guest changed memory so fast that this bound slowed it, and
+	// SlowedSeconds is for how long the VM changed memory so fast that this bound slowed it, and
 	// SlowedShare by how much, 0 to 1.
 	SlowedSeconds float64 `json:"slowed_seconds,omitempty"`
 	SlowedShare   float64 `json:"slowed_share,omitempty"`
@@ -50,7 +50,7 @@ type protectionCost struct {
 	delayEstimated bool // from the intervals; else it is the status's, of all packets since colod started
 }
 
-// Bounds of what is called good and fair: the share of time in which the guest is paused or its
+// Bounds of what is called good and fair: the share of time in which the VM is paused or its
 // output waits, and the delay of most answers.
 const (
 	goodShare, fairShare   = 0.01, 0.10
@@ -165,7 +165,7 @@ func estimateDelay(points []api.Point, quantile float64) float64 {
 }
 
 // addPauses finds the longest pause, those beyond the bound, and how much the bound has slowed the
-// guest.
+// VM.
 func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS float64) {
 	c.MaxPauseMS = maxPauseMS
 	misses := health.FindPauseMisses(records, maxPauseMS)
@@ -184,7 +184,7 @@ func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS fl
 	}
 }
 
-// protectionCost asks the hosts what the pair has cost since then; nil without a checkpoint.
+// protectionCost asks the hosts what the VM has cost since then; nil without a checkpoint.
 func (c *cli) protectionCost(ctx context.Context, name, since string, from time.Time) (*protectionCost, error) {
 	node, err := c.fetchStatus(ctx, []string{name})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"colod/coordinator/api"
 )
 
-// TestProtectionCost: what a guest did in half an hour, as costs.
+// TestProtectionCost: what a VM did in half an hour, as costs.
 func TestProtectionCost(t *testing.T) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	if c := costOf(nil, nil, &api.PairStatus{}, time.Time{}, now); c != nil {

@@ -25,7 +25,7 @@ const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.11
 "vm": {"memory": "768M", "smp": 2, "qemu": "/opt/strange"},
 "disks": [{"path": "/old/a", "format": "raw", "size": "1M"}, {"path": "/old/b", "size": "1M"}]}`
 
-// offerGuest is the API of a node whose guest web1 has two disks with the content of a raw image.
+// offerGuest is the API of a host whose VM web1 has two disks with the content of a raw image.
 // Its clock shows now.
 func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
@@ -101,7 +101,7 @@ func TestSeriesAfterWrongClock(t *testing.T) {
 	}
 }
 
-// TestRestoreOnNewHosts: the guest comes back as it was, on the devices and in free files of the
+// TestRestoreOnNewHosts: the VM comes back as it was, on the devices and in free files of the
 // new hosts. A failure leaves both hosts as they were. A backup without a manifest is restored
 // too.
 func TestRestoreOnNewHosts(t *testing.T) {

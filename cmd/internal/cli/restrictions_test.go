@@ -35,7 +35,7 @@ pairs:
 	}
 }
 
-// TestConfiguredCDFormat: a qcow2 file in the list cdroms would reach the guest with its header.
+// TestConfiguredCDFormat: a qcow2 file in the list cdroms would reach the VM with its header.
 func TestConfiguredCDFormat(t *testing.T) {
 	need.Programs(t, "qemu-img", "genisoimage")
 	d := newImportDir(t)

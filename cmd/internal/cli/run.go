@@ -47,7 +47,7 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 			}
 			defer flush()
 			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // or the end of the log's reader would end colod
-			_ = host.RaisePriority()                                // the node reports a failure as a fallback
+			_ = host.RaisePriority()                                // the host reports a failure as a fallback
 			self, err := os.Executable()
 			if err != nil {
 				return fmt.Errorf("find this program: %w", err)

@@ -105,7 +105,7 @@ type siteChanged struct {
 	Restarted *api.PairStatus `json:"restarted,omitempty"`
 }
 
-// changeSite makes a change and shows it. With restart, a running guest gets its pending settings
+// changeSite makes a change and shows it. With restart, a running VM gets its pending settings
 // at once.
 func (c *cli) changeSite(ctx context.Context, change api.SiteChange, restart bool) error {
 	answer, err := c.sendChange(ctx, change)
@@ -204,7 +204,7 @@ func describeLoss(why string) string {
 	return "the VM is unprotected until it has been copied to a new secondary: " + why
 }
 
-// hasFailed reports whether a host could not apply a change that needs no restart of the guest.
+// hasFailed reports whether a host could not apply a change that needs no restart of the VM.
 func hasFailed(h api.SiteHost) bool {
 	return slices.ContainsFunc(h.Open, func(c api.ConfigChange) bool { return c.Kind != api.ConfigPending && c.Kind != api.ConfigConflict })
 }

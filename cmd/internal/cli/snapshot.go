@@ -326,7 +326,7 @@ func (c snapshotCommands) rollback(ctx context.Context, pair, name string, req a
 	return err
 }
 
-// snapshotNames completes a pair and one of its snapshots.
+// snapshotNames completes a VM and one of its snapshots.
 func (c snapshotCommands) snapshotNames(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp

@@ -20,7 +20,7 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// The guest's files, as trial image writes them.
+// The VM's files, as trial image writes them.
 const (
 	trialKernel = "vmlinuz"
 	trialInitrd = "initrd.img"
@@ -130,7 +130,7 @@ The exit status is 1 if it has found a serious problem.`,
 	return cmd
 }
 
-// trialImage makes the guest in a temporary directory, which remove removes.
+// trialImage makes the VM in a temporary directory, which remove removes.
 func trialImage(ctx context.Context, say func(string)) (img *image.Image, remove func(), err error) {
 	dir, err := os.MkdirTemp("", "colod-trial-")
 	if err != nil {

@@ -17,7 +17,7 @@ var situationStart = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type simHost struct {
 	*api.PairStatus
 	sample    metrics.Snapshot
-	status    api.NodeStatus // without pairs and parts, which are in the sample
+	status    api.NodeStatus // without the VMs and parts, which are in the sample
 	isOff     bool
 	isDrained bool
 }

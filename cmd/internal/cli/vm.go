@@ -15,8 +15,8 @@ import (
 	"colod/coordinator/pair"
 )
 
-// askFor asks the daemon for an operation on the named pair, or the only one,
-// and shows where the pair stands afterwards.
+// askFor asks the daemon for an operation on the named VM, or the only VM, and shows the VM's state
+// afterwards.
 func (c *cli) askFor(ctx context.Context, args []string, op pair.Op, req api.OpRequest, timeout time.Duration) error {
 	st, err := c.runOperation(ctx, args, op, req, timeout)
 	if err != nil {

@@ -46,7 +46,7 @@ vm.args: -device virtio-tablet-pci.`,
 			if err != nil {
 				return err
 			}
-			// A guest without a screen is reported here, where a person reads it, and not to a
+			// A VM without a screen is reported here, where a person reads it, and not to a
 			// viewer.
 			first, err := c.client().Screen(ctx, name)
 			if err != nil && !errors.Is(err, api.ErrNotNow) {

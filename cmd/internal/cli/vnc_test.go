@@ -17,7 +17,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestVNC: viewers get the guest's screen at the address that vnc prints, also after a takeover,
+// TestVNC: viewers get the VM's screen at the address that vnc prints, also after a takeover,
 // and the socket of --unix is for its user only.
 func TestVNC(t *testing.T) {
 	s := newScreenSite(t)

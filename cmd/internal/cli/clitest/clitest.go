@@ -11,7 +11,7 @@ import (
 // HostileText has control sequences of a terminal, as a name or a reason may at worst.
 const HostileText = "\x1b[2J\x1b]0;owned\x07\u202egnp.exe\r\n\u009b31m\xff"
 
-// NewPair returns the status of a protected pair on its primary.
+// NewPair returns the status of a protected VM on its primary.
 func NewPair(name string) api.PairStatus {
 	return api.PairStatus{
 		Pair: name, Node: "a", State: "protected", Role: "speaker", Speaker: "a", Standby: "b", Generation: 4, Mode: "lockstep",
@@ -23,7 +23,7 @@ func NewPair(name string) api.PairStatus {
 	}
 }
 
-// NewStatus returns the status of a node with pairs of these names.
+// NewStatus returns the status of a host with VMs of these names.
 func NewStatus(names ...string) *api.NodeStatus {
 	st := &api.NodeStatus{Node: "a", Version: "1.2.3", Since: time.Now().Add(-3 * time.Hour)}
 	for _, n := range names {
@@ -42,7 +42,7 @@ func NewSite(st *api.NodeStatus) *api.Overview {
 	return &site
 }
 
-// NewPoints returns the first n points of a pair's series.
+// NewPoints returns the first n points of a VM's series.
 func NewPoints(n int) []api.Point {
 	var pts []api.Point
 	for i := range n {

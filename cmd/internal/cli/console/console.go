@@ -1,4 +1,4 @@
-// Package console connects a terminal with a guest's serial console, and VNC viewers with its
+// Package console connects a terminal with a VM's serial console, and VNC viewers with its
 // screen. Both follow the primary through a takeover.
 package console
 
@@ -20,14 +20,14 @@ import (
 	"colod/coordinator/client"
 )
 
-// Guest is the guest whose console is wanted, and the output of the command.
+// Guest is the VM whose console is wanted, and the output of the command.
 type Guest struct {
 	Daemon   daemon.Socket
 	Pair     string
 	Out, Err io.Writer
 }
 
-// PrintLog prints the log of the guest's output. For a terminal it removes control sequences,
+// PrintLog prints the log of the VM's output. For a terminal it removes control sequences,
 // because a terminal answers some of them as if the user had typed.
 func (g *Guest) PrintLog(ctx context.Context, toTerminal bool) error {
 	if !toTerminal {
@@ -50,7 +50,7 @@ const (
 	reconnectTimeout = 2 * time.Minute // of a lost console, until a session without a terminal fails
 )
 
-// Attach connects in and Out with the guest's serial console, and reconnects after a takeover. If
+// Attach connects in and Out with the VM's serial console, and reconnects after a takeover. If
 // in is a terminal, it is in raw mode until the user leaves.
 func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 	s := session{Guest: g, typed: make(chan []byte, 256), left: make(chan struct{})}
@@ -86,7 +86,7 @@ func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 	return s.run(ctx, conn)
 }
 
-// session is one user or program at a guest's console.
+// session is one user or program at a VM's console.
 type session struct {
 	*Guest
 	tty    bool
@@ -97,7 +97,8 @@ type session struct {
 	unsent []byte        // taken from typed, and not sent yet
 }
 
-// printNotice writes a line of colod between the guest's. A raw terminal needs the carriage return.
+// printNotice writes a line of colod between the VM's lines. A raw terminal needs the carriage
+// return.
 func (s *session) printNotice(format string, args ...any) {
 	end := "\n"
 	if s.tty {
@@ -106,8 +107,8 @@ func (s *session) printNotice(format string, args ...any) {
 	fmt.Fprintf(s.Err, "colod: "+format+end, args...)
 }
 
-// readInput queues the input for the guest. On a terminal it drops keys when the queue is full, so
-// that the user can still leave a guest that does not read.
+// readInput queues the input for the VM. On a terminal it drops keys when the queue is full, so
+// that the user can still leave a VM that does not read.
 func (s *session) readInput(in io.Reader) {
 	b := make([]byte, 4096)
 	for {
@@ -196,7 +197,7 @@ func (s *session) relay(ctx context.Context, conn *api.Console) (over bool) {
 	}
 }
 
-// copyOutput writes the guest's output, and signals each piece on printed.
+// copyOutput writes the VM's output, and signals each piece on printed.
 func (s *session) copyOutput(conn *api.Console, printed chan<- struct{}) {
 	earlier := make([]byte, conn.Recent)
 	if _, err := io.ReadFull(conn, earlier); err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 )
 
-// StripControls removes all that would control a terminal from earlier output of a guest.
+// StripControls removes all that would control a terminal from earlier output of a VM.
 func StripControls(s string) string {
 	return string(bytes.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\r' && r != '\t' && r != '\b' || 0x7f <= r && r < 0xa0 {
@@ -16,7 +16,7 @@ func StripControls(s string) string {
 	}, []byte(ansi.Strip(s))))
 }
 
-// terminalState tracks the changes of the terminal by the guest's programs that would outlast the
+// terminalState tracks the changes of the terminal by the VM's programs that would outlast the
 // session.
 type terminalState struct {
 	last      []byte // end of what was seen: a sequence may come in pieces

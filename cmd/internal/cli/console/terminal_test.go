@@ -2,7 +2,7 @@ package console
 
 import "testing"
 
-// TestStripControls: what a guest printed earlier does not control the terminal that shows it, in
+// TestStripControls: what a VM printed earlier does not control the terminal that shows it, in
 // no encoding of a control character.
 func TestStripControls(t *testing.T) {
 	for in, want := range map[string]string{

@@ -61,7 +61,7 @@ func FindViewer(at *net.TCPAddr) (*exec.Cmd, error) {
 	return nil, errors.New("no VNC viewer is installed (Debian: apt install tigervnc-viewer); without --viewer, any viewer can connect")
 }
 
-// ServeScreen connects each of the caller's viewers with the guest's screen, until ctx ends. If
+// ServeScreen connects each of the caller's viewers with the VM's screen, until ctx ends. If
 // viewer is not nil, it starts that program, and returns when the user closes it.
 func (g *Guest) ServeScreen(ctx context.Context, ln net.Listener, viewer *exec.Cmd) error {
 	ctx, cancel := context.WithCancel(ctx)

@@ -27,10 +27,10 @@ type screen struct {
 	maxAge   time.Duration    // of data that counts as current; 0: no limit
 	points   map[string][]api.Point
 	causes   map[string]map[string]uint64
-	selected string // name of a pair
+	selected string // name of a VM
 }
 
-// maxPoints is how many points of a pair the screen keeps: more than the widest graph shows.
+// maxPoints is how many points of a VM the screen keeps: more than the widest graph shows.
 const maxPoints = 900
 
 // maxIssues is how many issues of the selected VM the screen shows. colod status has all.
@@ -73,7 +73,7 @@ func (s *screen) hasPair(pair string) bool {
 	return slices.ContainsFunc(s.vms, func(p api.PairStatus) bool { return p.Pair == pair })
 }
 
-// moveSelection selects the pair that is some rows below the selected one, or above it if by is
+// moveSelection selects the VM that is some rows below the selected one, or above it if by is
 // negative.
 func (s *screen) moveSelection(by int) {
 	if len(s.vms) == 0 {
@@ -150,7 +150,7 @@ func (s *screen) render(now time.Time) string {
 		}
 		return s.fitHeight(lines, width)
 	}
-	// At least the detail's lines stay free; of many pairs those around the selected one are shown.
+	// At least the detail's lines stay free; of many VMs those around the selected one are shown.
 	rows := len(s.vms)
 	if s.height > 0 {
 		rows = min(rows, max(1, s.height-20), max(1, s.height-4))

@@ -84,13 +84,13 @@ func isUnicodeLocale() bool {
 type update struct {
 	site   *api.Overview
 	at     time.Time                    // when site arrived
-	series map[string][]api.Point       // new points by pair
-	causes map[string]map[string]uint64 // of divergences, as the reports name them, by pair
+	series map[string][]api.Point       // new points by VM
+	causes map[string]map[string]uint64 // of divergences, as the reports name them, by VM
 	moved  map[string]bool              // the VMs whose points now come from another host
 	err    error
 }
 
-// poller queries the daemon, and remembers the last point that it got of each pair.
+// poller queries the daemon, and remembers the last point that it got of each VM.
 type poller struct {
 	socket daemon.Socket
 
@@ -144,7 +144,7 @@ type model struct {
 	screen
 	poll  func() update
 	every time.Duration
-	want  string // pair to be selected at first
+	want  string // VM to be selected at first
 }
 
 type (
