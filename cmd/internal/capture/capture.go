@@ -44,7 +44,7 @@ type Result struct {
 	Packets [][2]int `json:"packets"`
 }
 
-// Compare says what would diverge if two machines were copies of one guest. It reads a capture of
+// Compare says what would diverge if two machines were copies of one VM. It reads a capture of
 // each. If that takes long, show is called from time to time.
 //
 // found gets each divergence, as a protected VM reports it. The reports are no part of the result,

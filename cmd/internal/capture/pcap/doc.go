@@ -1,6 +1,6 @@
 // Package pcap runs two packet captures through the comparison: one of each of two machines that
 // were asked the same things. It says what would diverge if they were the two copies of one
-// protected guest. It also writes recordings as captures.
+// protected VM. It also writes recordings as captures.
 //
 // Read takes the TCP connections out of a capture, Compare finds the counterpart of each in the
 // other one and gives both to the engine of package compare. The machines need not have had the

@@ -26,7 +26,7 @@ type maker struct {
 	out         gopacket.SerializeBuffer
 }
 
-// segment makes a frame that the guest sends, or one that it receives; at and ack are places in the
+// segment makes a frame that the VM sends, or one that it receives; at and ack are places in the
 // two streams.
 func (m *maker) segment(fromGuest bool, at, ack int, flags uint8, data []byte) []byte {
 	src, dst, srcMAC, dstMAC := m.peer, m.guest, peerMAC, guestMAC

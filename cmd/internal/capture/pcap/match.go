@@ -26,10 +26,10 @@ func guestOf(f *File) netip.Addr {
 type service struct {
 	outgoing bool
 	port     uint16     // the server's
-	peer     netip.Addr // the server's address when the guest is the client
+	peer     netip.Addr // the server's address when the VM is the client
 }
 
-// of tells what conn was for, seen from guest; ok is false for connections of others.
+// of tells what conn was for, seen from vm; ok is false for connections of others.
 func (c *Conn) of(guest netip.Addr) (s service, ok bool) {
 	switch guest {
 	case c.Server.Addr():
@@ -40,7 +40,7 @@ func (c *Conn) of(guest netip.Addr) (s service, ok bool) {
 	return service{}, false
 }
 
-// sides are what the guest's clients or servers sent to it, and what it sent itself.
+// sides are what the VM's clients or servers sent to it, and what it sent itself.
 func (s service) sides() (peer, guest int) {
 	if s.outgoing {
 		return server, client

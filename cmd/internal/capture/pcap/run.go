@@ -15,7 +15,7 @@ import (
 	"colod/internal/frame"
 )
 
-// Compare says what would diverge if the two machines were copies of one guest. It calls show for
+// Compare says what would diverge if the two machines were copies of one VM. It calls show for
 // each connection, and found for each divergence.
 func Compare(a, b *File, opt capture.Options, show func(capture.Progress), found func(*report.Report)) (*capture.Result, error) {
 	for _, x := range []struct {
@@ -236,15 +236,14 @@ func (l *lab) open() {
 	l.settle()
 }
 
-// both lets both guests send the same segment without data.
+// both lets both copies send the same segment without data.
 func (l *lab) both(at, ack int, flags uint8) {
 	l.primary(l.segment(true, at, ack, flags, nil))
 	l.secondary(l.segment(true, at, ack, flags, nil))
 	l.settle()
 }
 
-// receive gives data of the peer to both guests; acked is how much of the guest's output the peer
-// has.
+// receive gives data of the peer to both copies; acked is how much of the VM's output the peer has.
 func (l *lab) receive(data []byte, at, acked int) {
 	for len(data) > 0 {
 		n := min(len(data), segment)
@@ -255,14 +254,14 @@ func (l *lab) receive(data []byte, at, acked int) {
 	l.settle()
 }
 
-// acknowledge lets the peer acknowledge the guest's output up to acked: until then both nodes keep
+// acknowledge lets the peer acknowledge the VM's output up to acked: until then both hosts keep
 // it for a loss, within limits.
 func (l *lab) acknowledge(acked, at int) {
 	l.input(l.segment(false, at, acked, frame.ACK, nil))
 	l.settle()
 }
 
-// send lets one guest send data.
+// send lets one copy send data.
 func (l *lab) send(primary bool, data []byte, at, ack int) {
 	for len(data) > 0 {
 		n := min(len(data), segment)
@@ -276,7 +275,7 @@ func (l *lab) send(primary bool, data []byte, at, ack int) {
 	}
 }
 
-// close ends the connection as each guest did, if both did.
+// close ends the connection as each copy did, if both did.
 func (l *lab) close(a, b end, atA, atB, ack int) {
 	if a == endOpen || b == endOpen {
 		return

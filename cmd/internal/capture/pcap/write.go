@@ -9,7 +9,7 @@ import (
 	"github.com/google/gopacket/pcapgo"
 )
 
-// Writer writes a guest's frames in the format pcapng, as Wireshark reads it. What the guest sent
+// Writer writes a VM's frames in the format pcapng, as Wireshark reads it. What the VM sent
 // and what it received are on two interfaces.
 type Writer struct {
 	ng *pcapgo.NgWriter
