@@ -19,9 +19,9 @@ import (
 	"colod/deploy/lab"
 )
 
-// handMade starts the pair's guest on a node as an operator does by hand: on a
-// tap of its own, which is a port of the bridge, with a monitor of its own and
-// the arguments that colod adopt --arguments names. It returns the monitor.
+// handMade starts the lab's VM on a host as an operator does by hand: on a tap of its own, which is
+// a port of the bridge, with a monitor of its own and the arguments that colod adopt --arguments
+// names. It returns the monitor.
 func handMade(t *testing.T, l *lab.Lab, node string, args []string) (monitor string) {
 	t.Helper()
 	dir := filepath.Join(l.Dir(), node)
@@ -64,9 +64,8 @@ func handMade(t *testing.T, l *lab.Lab, node string, args []string) (monitor str
 	return monitor
 }
 
-// TestAdopt takes a guest that was started by hand, while clients speak with
-// it: it becomes protected, survives the death of its VM, and is let go again.
-// No connection notices.
+// TestAdopt takes a VM that was started by hand, while clients use it: it becomes protected,
+// survives the death of its QEMU, and is let go again. No connection notices.
 func TestAdopt(t *testing.T) {
 	beside(t)
 	l := up(t, "adopt", lab.Options{})
@@ -119,7 +118,7 @@ func TestAdopt(t *testing.T) {
 		t.Errorf("adopted twice: %+v", again)
 	}
 
-	// Restarted, colod finds the VM that it never started.
+	// Restarted, colod finds the QEMU that it never started.
 	if _, err := l.Fault(ctx, lab.RestartColod, lab.NodeA); err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +158,7 @@ func TestAdopt(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	check("let go")
 
-	// No second guest is started beside it, and it can be had back.
+	// No second QEMU is started beside it, and colod can adopt it again.
 	if _, err := on(st.Speaker).Ask(ctx, name, pair.OpStart, 0); err == nil || !strings.Contains(err.Error(), "still runs the VM") {
 		t.Errorf("a second guest may be started: %v", err)
 	}
@@ -177,7 +176,7 @@ func TestAdopt(t *testing.T) {
 	finished(t, s)
 }
 
-// patient checks whether the main loop of a VM leaves virtual CPUs the processor when it wakes.
+// patient checks whether the main loop of a QEMU leaves virtual CPUs the processor when it wakes.
 func patient(t *testing.T, pid int, want bool) {
 	t.Helper()
 	a, err := unix.SchedGetAttr(pid, 0)
@@ -189,8 +188,9 @@ func patient(t *testing.T, pid int, want bool) {
 	}
 }
 
-// prompt waits until no thread but the main loop of a VM has its policy, and those that it has made
-// since the VM is protected have precedence; or, if want is false, none.
+// prompt waits until no thread of a QEMU but its main loop has the main loop's policy, and the
+// threads that QEMU has made since the VM is protected have precedence. If want is false, no thread
+// may have precedence.
 func prompt(t *testing.T, pid int, want bool) {
 	t.Helper()
 	look := func() error {
@@ -228,7 +228,7 @@ func prompt(t *testing.T, pid int, want bool) {
 	}
 }
 
-// bare checks that nothing of colod is on a node's way to the guest.
+// bare checks that nothing of colod is on a host's way to the VM.
 func bare(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	say := func(words ...string) string {

@@ -36,8 +36,8 @@ const (
 	provokeLimit = 3 * time.Minute
 )
 
-// adviceLab is a pair in which advice is followed. Its field began is the start of the present
-// case.
+// adviceLab is a lab with a protected VM in which advice is followed. Its field began is the start
+// of the present case.
 type adviceLab struct {
 	reportLab
 	shell []string // runs a script with the clients' programs
@@ -115,7 +115,7 @@ func (a *adviceLab) measure(tr trial, done func(rounds int, got tally) bool) (go
 		rounds++
 		got = grown(start, a.countDivergences())
 	}
-	if st := status(t, a.Lab); st.Generation != generation || !st.Protected() { // an unprotected guest never diverges
+	if st := status(t, a.Lab); st.Generation != generation || !st.Protected() { // an unprotected VM never diverges
 		t.Fatalf("%s: the protection was interrupted: %s, %s\n%s", tr.name, st.State, st.Reason, a.Logs(30))
 	}
 	t.Logf("%s: %d divergences in %d rounds and %.0f s: %v", tr.name, got.sum(), rounds, time.Since(began).Seconds(), got)
@@ -165,7 +165,7 @@ func (a *adviceLab) runScript(script string, starve time.Duration) {
 	}
 }
 
-// restartDaemons lets both nodes read their configuration.
+// restartDaemons lets both hosts read their configuration.
 func (a *adviceLab) restartDaemons() {
 	speaker := a.protected().Speaker
 	for _, node := range []string{other(speaker), speaker} {
@@ -203,7 +203,7 @@ func runProgram(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
-// startAdviceLab also starts the proxy that ends TLS in front of the pair.
+// startAdviceLab also starts the proxy that ends TLS in front of the VM.
 func startAdviceLab(t *testing.T, name string, opt lab.Options, shell ...string) *adviceLab {
 	// Without Unaided, a Hold of 0 would not be colod's default. The timeout of heartbeats is for a
 	// busy machine.
@@ -227,7 +227,7 @@ func (a *adviceLab) listen(address string) (l net.Listener) {
 	return l
 }
 
-// startSmallForAdvice gives the lab's guest a web application, and an echo server and a name server
+// startSmallForAdvice gives the lab's VM a web application, and an echo server and a name server
 // on the client's host.
 func startSmallForAdvice(t *testing.T) *adviceLab {
 	a := startAdviceLab(t, "adv", lab.Options{})
@@ -263,7 +263,7 @@ func serveEcho(l net.Listener) {
 		}
 		go func() {
 			defer c.Close()
-			_, _ = io.Copy(c, c) // the guest's client notices a failure
+			_, _ = io.Copy(c, c) // the VM's client notices a failure
 		}()
 	}
 }
@@ -284,7 +284,7 @@ func serveNames(c net.PacketConn) {
 			message[7] = 1 // one answer: the question's name, type A, class IN, 60 s, 4 bytes
 			message = append(message, 0xc0, headerLen, 0, typeA, 0, 1, 0, 0, 0, 60, 0, 4, 127, 0, 0, 1)
 		}
-		_, _ = c.WriteTo(message, from) // the guest's resolver notices a failure
+		_, _ = c.WriteTo(message, from) // the VM's resolver notices a failure
 	}
 }
 

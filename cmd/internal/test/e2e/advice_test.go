@@ -18,7 +18,7 @@ type adviceCase struct {
 // trial is one way to do a case's work.
 type trial struct {
 	name string
-	// prepare, if set, changes the configuration of colod or the guest first.
+	// prepare, if set, changes the configuration of colod or the VM first.
 	prepare func(*adviceLab)
 	// work is one round of the clients, a script that can use clientPrelude.
 	work string
@@ -30,7 +30,7 @@ type trial struct {
 }
 
 // clientPrelude comes before each trial's work. "front" is a proxy that ends TLS in front of the
-// pair.
+// VM.
 const clientPrelude = `
 guest=192.0.2.10 front=https://127.0.0.1:8443
 get() { curl --no-progress-meter --fail --fail-early --insecure "$@" >/dev/null; }
@@ -52,7 +52,7 @@ update() {
 smb() { smbclient "//$guest/$1" --user bench%bench --command "$2"; }
 `
 
-// smallCases run in the lab's guest, with testdata/advice-app.sh. Those that add tolerances come
+// smallCases run in the lab's VM, with testdata/advice-app.sh. Those that add tolerances come
 // late, because the rules stay.
 var smallCases = []adviceCase{
 	{
@@ -131,7 +131,7 @@ var smallCases = []adviceCase{
 const askForValues = `get "$guest/time?[1-12]"`
 
 // debianCases run Debian's servers and clients, with testdata/advice-init.sh. Where a tunnel ends
-// in front of the pair, the guest gets the inner packets, so those remedies ask it directly.
+// in front of the VM, the VM gets the inner packets, so those remedies ask it directly.
 var debianCases = []adviceCase{
 	{
 		[]string{report.KindTLSHello, report.KindTLSTicket},

@@ -15,7 +15,7 @@ import (
 //
 // The fault needs a secondary that knows the queues from before the reboot, and that takes over
 // between the kernel's reset of the device and the loading of its driver. So a checkpoint must take
-// it past that reset, which happens only if it lags. The guest loads the driver when the test asks.
+// it past that reset, which happens only if it lags. The VM loads the driver when the test asks.
 func TestAgentAfterReboot(t *testing.T) {
 	beside(t)
 	t.Run("configured port", func(t *testing.T) { askAgentAfterReboot(t, true) })
@@ -30,7 +30,7 @@ func askAgentAfterReboot(t *testing.T, isConfigured bool) {
 		st, err := l.Status(ctx)
 		return st, err == nil && st.Clock != nil && st.Clock.LagMS != nil
 	}
-	// answers has the guest load the port's driver, and waits until the agent has told the guest's
+	// answers has the VM load the port's driver, and waits until the agent has told the VM's
 	// clock.
 	answers := func(when string) *lab.Status {
 		t.Helper()

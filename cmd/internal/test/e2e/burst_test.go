@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestBurstOfNewMemory: a quiet guest suddenly writes much new memory. That travels in many small
-// checkpoints, partly as digests. The guest keeps its secondary, which has every byte afterwards.
+// TestBurstOfNewMemory: a quiet VM suddenly writes much new memory. That travels in many small
+// checkpoints, partly as digests. The VM keeps its secondary, which has every byte afterwards.
 func TestBurstOfNewMemory(t *testing.T) {
 	beside(t)
 	const size, rate = 100 << 20, 30 << 20

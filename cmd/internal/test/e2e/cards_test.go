@@ -11,9 +11,9 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
-// TestTwoCards: a guest with two network cards and clients on both, some of whose answers differ on
-// the second one, loses its machine. No client on any card loses a byte, and the reports say on
-// which card the differences were. In the end it is let go and adopted again.
+// TestTwoCards: a VM with two network cards and clients on both, some of whose answers differ on
+// the second one, loses its primary's QEMU. No client on any card loses a byte, and the reports say
+// on which card the differences were. In the end it is let go and adopted again.
 func TestTwoCards(t *testing.T) {
 	beside(t)
 	l := up(t, "cards", lab.Options{Cards: 2})
@@ -60,7 +60,7 @@ func TestTwoCards(t *testing.T) {
 		}
 	}
 
-	// Without colod the guest keeps both networks, and it can be had back.
+	// Without colod the VM keeps both networks, and colod can adopt it again.
 	st := status(t, l)
 	c := api.NewClient(l.Socket(st.Speaker))
 	if after, err := c.Release(t.Context(), st.Pair, api.ReleaseRequest{Force: true}); err != nil || after.State != "stopped" {

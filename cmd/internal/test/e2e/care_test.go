@@ -21,9 +21,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestCare: what an administrator does with a running pair, in one lab: backups that are read back,
-// one that is interrupted, and one in whose middle the guest is taken over. Each that succeeds is
-// based on the one before, also after the takeover. Then the guest's screen and keyboard are used
+// TestCare: what an administrator does with a running VM, in one lab: backups that are read back,
+// one that is interrupted, and one in whose middle the VM is taken over. Each backup that succeeds
+// is based on the one before, also after the takeover. Then the VM's screen and keyboard are used
 // from the web page.
 func TestCare(t *testing.T) {
 	beside(t)
@@ -131,7 +131,7 @@ func TestCare(t *testing.T) {
 	screens(t, l)
 }
 
-// backUp prepares colod backup on a node.
+// backUp prepares colod backup on a host.
 func backUp(ctx context.Context, l *lab.Lab, node, to string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, program, append([]string{"backup", "guest", to, "--socket", l.Socket(node)}, args...)...)
 }

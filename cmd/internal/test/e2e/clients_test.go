@@ -9,9 +9,8 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
-// ordinary is what most tests have on the guest while something happens to it:
-// numbered bytes over both versions of IP, and commands that each have to be
-// carried out once.
+// ordinary is the load that most tests put on the VM while something happens to it: numbered bytes
+// over both versions of IP, and commands that each have to be carried out once.
 func ordinary() []client.Load {
 	return []client.Load{
 		{Kind: client.Echo, Name: "echo", Rate: 40 << 10},

@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/driver/clock"
 )
 
-// clockUses are the ways in which a guest loses time: one checkpoint for each new connection, or a
+// clockUses are the ways in which a VM loses time: one checkpoint for each new connection, or a
 // checkpoint after each epoch.
 var clockUses = []struct {
 	name, mode string
@@ -32,7 +32,7 @@ func clocks(t *testing.T) {
 	}
 }
 
-// watchClock has the VM's database tell the time for a while. The guest reads its clock between
+// watchClock has the VM's database tell the time for a while. The VM reads its clock between
 // question and answer, so it is known how far away from the host's clock that is at least. It must
 // be within the bound, and must not be set back.
 func (vm ordinaryVM) watchClock(t *testing.T, d, every time.Duration) {

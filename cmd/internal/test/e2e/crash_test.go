@@ -8,7 +8,7 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestRebootAfterCrash: colod reboots a protected guest whose kernel panics. A long run also hangs
+// TestRebootAfterCrash: colod reboots a protected VM whose kernel panics. A long run also hangs
 // it.
 func TestRebootAfterCrash(t *testing.T) {
 	beside(t)
@@ -22,12 +22,12 @@ func TestRebootAfterCrash(t *testing.T) {
 	crash(ctx, t, l, "panic", panics, id)
 }
 
-// crash has a protected guest crash by a command in it, and waits until it serves clients and is
+// crash has a protected VM crash by a command in it, and waits until it serves clients and is
 // protected again, without a person. ID is that of the crash before.
 func crash(ctx context.Context, t *testing.T, l *lab.Lab, kind, command, id string) string {
 	t.Helper()
 	before := status(t, l)
-	inGuest(t, l, "echo 0 > /proc/sys/kernel/panic; "+command) // this guest would reboot at once, ordinary ones do not
+	inGuest(t, l, "echo 0 > /proc/sys/kernel/panic; "+command) // this VM would reboot at once, ordinary ones do not
 	start := time.Now()
 	st := before
 	for len(st.Crashes) == 0 || st.Crashes[0].ID == id || st.Halted != "" {

@@ -25,7 +25,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// badDisk is the place of a node's image that can be made full, and can be made to fail: a file
+// badDisk is the place of a host's image that can be made full, and can be made to fail: a file
 // system of its own, and on it a file that qemu-storage-daemon shows with FUSE and answers as it is
 // told.
 type badDisk struct {
@@ -188,7 +188,7 @@ func (b *badDisk) room() {
 	}
 }
 
-// faultLab is a pair whose disks can be broken.
+// faultLab is a lab with a protected VM whose disks can be broken.
 type faultLab struct {
 	*lab.Lab
 	bad      map[string]*badDisk
@@ -217,7 +217,7 @@ func faultUp(t *testing.T) *faultLab {
 	return f
 }
 
-// ssh starts a command in the guest, and does not wait for it: its disk may stand still.
+// ssh starts a command in the VM, and does not wait for it: its disk may stand still.
 func (f *faultLab) ssh(t *testing.T, command string) *exec.Cmd {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -229,7 +229,7 @@ func (f *faultLab) ssh(t *testing.T, command string) *exec.Cmd {
 	return cmd
 }
 
-// written lets the guest write to places of its disk that it has not written before.
+// written lets the VM write to places of its disk that it has not written before.
 func (f *faultLab) written(t *testing.T) (await func()) {
 	t.Helper()
 	cmd := f.ssh(t, "dd if=/dev/urandom of=/data/more bs=64k count=32 conv=fsync; rm /data/more; sync")
@@ -240,7 +240,7 @@ func (f *faultLab) written(t *testing.T) (await func()) {
 	}
 }
 
-// awaitReason waits until a node says a state and these words of its pair, in the status.
+// awaitReason waits until a host reports a state and these words for its VM, in the status.
 func (f *faultLab) awaitReason(t *testing.T, node, state string, words ...string) string {
 	t.Helper()
 	last := ""
@@ -260,7 +260,7 @@ func (f *faultLab) awaitReason(t *testing.T, node, state string, words ...string
 	return ""
 }
 
-// awaitEvent waits for an event of a node's with these words, since a moment.
+// awaitEvent waits for an event of a host's with these words, since a moment.
 func (f *faultLab) awaitEvent(t *testing.T, node string, since time.Time, words ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -291,9 +291,9 @@ func containsAll(s string, words []string) bool {
 	return true
 }
 
-// TestDiskFaults: everything that can be wrong with the disk of a node. Each ends in a state of
-// which status and events tell the reason; the guest lives, its clients miss nothing, and once the
-// cause is mended the pair is protected by itself. In the end every write that was answered is on
+// TestDiskFaults: everything that can be wrong with the disk of a host. Each ends in a state of
+// which status and events tell the reason; the VM lives, its clients miss nothing, and once the
+// cause is mended the VM is protected by itself. In the end every write that was answered is on
 // both images.
 func TestDiskFaults(t *testing.T) {
 	beside(t)
@@ -342,7 +342,7 @@ func TestDiskFaults(t *testing.T) {
 	f.judge(t)
 }
 
-// brokenSecondary: the node that only follows cannot write.
+// brokenSecondary: the secondary's host cannot write.
 func (f *faultLab) brokenSecondary(t *testing.T, speaker, secondary string, hurt, mend func(), says string) {
 	t.Helper()
 	since := time.Now()
@@ -356,8 +356,7 @@ func (f *faultLab) brokenSecondary(t *testing.T, speaker, secondary string, hurt
 	}
 }
 
-// brokenSpeaker: the node whose guest is heard cannot write: the other one, which has everything,
-// takes over.
+// brokenSpeaker: the primary's host cannot write: the other host, which has everything, takes over.
 func (f *faultLab) brokenSpeaker(t *testing.T, speaker, secondary string, hurt, mend func(), says string) {
 	t.Helper()
 	before, since := status(t, f.Lab), time.Now()
@@ -372,7 +371,7 @@ func (f *faultLab) brokenSpeaker(t *testing.T, speaker, secondary string, hurt, 
 	}
 }
 
-// lostConnection: the disks' connection between the nodes breaks, and nothing else.
+// lostConnection: the disks' connection between the hosts breaks, and nothing else.
 func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	before := status(t, f.Lab)
@@ -401,7 +400,7 @@ func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
 	}
 }
 
-// aloneAndFull: no other node, and no room. The guest stands still, and goes on when there is room.
+// aloneAndFull: no other host, and no room. The VM is paused, and resumes when there is room.
 func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	since := time.Now()
@@ -426,12 +425,12 @@ func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
 	fault(t, f.Lab, lab.Heal, "")
 }
 
-// uselessImages: the other node comes back, and its image is in use, or of another size. The
-// speaker says so.
+// uselessImages: the other host comes back, and its image is in use, or of another size. The
+// primary says so.
 func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	bad := f.bad[secondary]
-	// Another virtual machine that has it as its disk.
+	// Another QEMU that has the image as its disk.
 	user := exec.Command("qemu-system-x86_64", "-S", "-display", "none", "-nodefaults", "-accel", "tcg", "-m", "16", "-qmp", "stdio",
 		"-drive", "if=virtio,format=raw,file="+bad.path)
 	commands, err := user.StdinPipe()
@@ -472,7 +471,7 @@ func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 	bad.resize(t, 0)
 }
 
-// echo asks the guest for a sign of life.
+// echo asks the VM for a sign of life.
 func (f *faultLab) echo() error { return f.AwaitGuest(context.Background()) }
 
 // judge ends everything at once and looks at both images.

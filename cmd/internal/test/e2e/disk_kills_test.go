@@ -72,7 +72,7 @@ func killInCheckpoints(t *testing.T, mode string, rng *rand.Rand) {
 	}
 }
 
-// awaitReplication also serves a pair that is hardly ever between two checkpoints.
+// awaitReplication also serves a VM that is hardly ever between two checkpoints.
 func awaitReplication(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(50 * time.Millisecond) {

@@ -15,10 +15,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// TestDiskResize: an administrator writes larger disks into the configuration of both nodes and
-// restarts colod there, one node after the other. The guest runs on, has the larger disks, and is
-// protected with them. The file of one node also says more memory. The guest has it from its next
-// start there on, and on the other node as well.
+// TestDiskResize: an administrator writes larger disks into the configuration of both hosts and
+// restarts colod there, one host after the other. The VM runs on, has the larger disks, and is
+// protected with them. The file of one host also says more memory. The VM has that memory from its
+// next start there on, and on the other host as well.
 func TestDiskResize(t *testing.T) {
 	beside(t)
 	l := up(t, "resize", lab.Options{Disk: "64M", MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
@@ -70,7 +70,7 @@ func TestDiskResize(t *testing.T) {
 		if err := l.AwaitState(t.Context(), "protected"); err != nil {
 			t.Fatal(err)
 		}
-		if node != before.Speaker { // one node alone does not decide
+		if node != before.Speaker { // one host alone does not decide
 			has(64<<11, 32<<11)
 			says(node, "disk 1 keeps 32M until the configurations of both hosts say 80M")
 		}
@@ -110,7 +110,7 @@ func TestDiskResize(t *testing.T) {
 }
 
 // TestDiskResizeAlone: the other host is switched off, and an administrator enlarges the disk of
-// the running guest all the same. When the host is back with the same configuration, the guest is
+// the running VM all the same. When the host is back with the same configuration, the VM is
 // protected again. Then colod is killed while it enlarges a disk.
 func TestDiskResizeAlone(t *testing.T) {
 	beside(t)
@@ -163,8 +163,8 @@ func TestDiskResizeAlone(t *testing.T) {
 	resizeInterrupted(t, l, here, away)
 }
 
-// resizeInterrupted: colod is killed while it has the guest paused to enlarge a disk. The next one
-// lets the guest run, with its disk, and protects it.
+// resizeInterrupted: colod is killed while it has the VM paused to enlarge a disk. The next colod
+// lets the VM run, with its disk, and protects it.
 func resizeInterrupted(t *testing.T, l *lab.Lab, here, away string) {
 	fault(t, l, lab.KillNode, away)
 	if err := l.AwaitState(t.Context(), "solo"); err != nil {
@@ -202,7 +202,7 @@ func resizeInterrupted(t *testing.T, l *lab.Lab, here, away string) {
 	inGuest(t, l, "echo 3 > /proc/sys/vm/drop_caches && dd if=/dev/vda of=/dev/null bs=1M && date > /data/after && sync")
 }
 
-// untilPaused is a monitor of a colod that dies after it has moved the paused guest off its disk.
+// untilPaused is a monitor of a colod that dies after it has moved the paused VM off its disk.
 type untilPaused struct {
 	disk.QMP
 	moved *bool

@@ -16,12 +16,12 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
-// TestDisk: a guest whose redis has each write on a replicated disk before it answers, with a
-// second replicated disk and one that both nodes share and only read, and a CD that it reads all
-// the time. Machines are lost under load; each time the clients miss nothing, and protection comes
-// back with the disks. In the end the images of both nodes, as a sudden death leaves them, have
-// clean file systems with every write that was answered. In full the first twenty losses are all
-// the speaker's: the roles alternate.
+// TestDisk: a VM whose redis has each write on a replicated disk before it answers, with a second
+// replicated disk and one that both hosts share and only read, and a CD that it reads all the time.
+// QEMUs are lost under load; each time the clients miss nothing, and protection comes back with the
+// disks. In the end the images of both hosts, as a sudden death leaves them, have clean file
+// systems with every write that was answered. In full the first twenty losses are all the
+// primary's: the roles alternate.
 func TestDisk(t *testing.T) {
 	beside(t)
 	pool := filepath.Join(t.TempDir(), "shared.raw")

@@ -17,9 +17,9 @@ import (
 )
 
 // TestDiskVerify: somebody changes a byte of the secondary's image behind colod's back, while the
-// guest writes to its disks all the time. The comparison finds that byte and nothing else, the
-// guest is not moved to the damaged disk, and the repair copies it again. Then the guest moves, and
-// both nodes have equal images.
+// VM writes to its disks all the time. The comparison finds that byte and nothing else, the
+// VM is not moved to the damaged disk, and the repair copies it again. Then the VM moves, and
+// both hosts have equal images.
 func TestDiskVerify(t *testing.T) {
 	beside(t)
 	l := up(t, "verify", lab.Options{Disk: "64M", MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}, Timeout: 10 * time.Second})
@@ -89,7 +89,7 @@ func TestDiskVerify(t *testing.T) {
 		t.Error("the images of the nodes differ")
 	}
 
-	// Of this damage nobody knows when the guest moves to it. It is found before the good image
+	// Of this damage nobody knows when the VM moves to it. It is found before the good image
 	// would be overwritten.
 	good := readFile(l.MoreImage(secondary, 0))
 	damage(t, l.MoreImage(primary, 0))
@@ -130,7 +130,7 @@ func damage(t *testing.T, image string) {
 
 // backUpWhileComparing lets a backup begin during a comparison, and a comparison during a backup.
 // Both use QEMU's one NBD server. One checkpoint follows the other meanwhile: a backup that changed
-// the block graph in one of them would block both VMs.
+// the block graph in one of them would block both QEMUs.
 func backUpWhileComparing(t *testing.T, l *lab.Lab, primary string) {
 	t.Helper()
 	var checkpoints sync.WaitGroup

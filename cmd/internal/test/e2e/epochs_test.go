@@ -11,8 +11,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestSecondaryRunsInEpochs: pausing it would race with the next checkpoint, and can hang a
-// takeover. So its busy guest needs about as much processor time as the primary's.
+// TestSecondaryRunsInEpochs: pausing the secondary would race with the next checkpoint, and can
+// hang a takeover. So the secondary of a busy VM needs about as much processor time as the primary.
 func TestSecondaryRunsInEpochs(t *testing.T) {
 	beside(t)
 	l := up(t, "runs", lab.Options{Mode: "epoch", Interval: 500 * time.Millisecond})

@@ -10,9 +10,9 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
-// TestLossesUnderFileLoads: a guest writes new memory, receives an upload, and writes and reads its
-// disk, all at once. Meanwhile the secondary's VM, the primary's VM and the primary's host are lost
-// in turn, also within a checkpoint. The guest checks every byte of its files after each loss.
+// TestLossesUnderFileLoads: a VM writes new memory, receives an upload, and writes and reads its
+// disk, all at once. Meanwhile the secondary's QEMU, the primary's QEMU and the primary's host are
+// lost in turn, also within a checkpoint. The VM checks every byte of its files after each loss.
 func TestLossesUnderFileLoads(t *testing.T) {
 	for smp := 1; smp <= 2; smp++ {
 		t.Run(fmt.Sprintf("smp=%d", smp), func(t *testing.T) {

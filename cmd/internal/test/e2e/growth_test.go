@@ -85,7 +85,7 @@ func awaitCheckpoints(t *testing.T, l *lab.Lab, first *lab.Status, n uint64) *la
 }
 
 // measureHeap returns the KiB of anonymous memory that a process uses, in RAM or swap. It leaves
-// out translated code, and mappings of guestKiB, such as the guest's memory.
+// out translated code, and mappings of guestKiB, such as the VM's memory.
 func measureHeap(t *testing.T, pid, guestKiB int) (kib int) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
 	must.OK(t, err)

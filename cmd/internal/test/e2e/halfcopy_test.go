@@ -12,7 +12,7 @@ import (
 )
 
 // TestDiskHalfCopyIsKept: a copy to b is interrupted, and a's image is then restored from an older
-// backup. What the guest wrote since is only in b's unfinished copy, so the next copy must keep
+// backup. What the VM wrote since is only in b's unfinished copy, so the next copy must keep
 // that.
 func TestDiskHalfCopyIsKept(t *testing.T) {
 	beside(t)

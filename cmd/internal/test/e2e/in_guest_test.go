@@ -17,8 +17,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// inGuest runs a command in the guest, and returns what it said. A login costs an emulated guest
-// seconds, so the commands of a lab share one for as long as the guest knows it.
+// inGuest runs a command in the VM, and returns what it said. A login costs an emulated VM
+// seconds, so the commands of a lab share one for as long as the VM knows it.
 func inGuest(t *testing.T, l *lab.Lab, command string) string {
 	t.Helper()
 	link := filepath.Join(l.Dir(), "ssh") // to the socket of the newest login
@@ -27,7 +27,7 @@ func inGuest(t *testing.T, l *lab.Lab, command string) string {
 	}
 	const root, noLogin = "root@" + image.GuestIPv4, "-oProxyCommand=false"
 
-	// A guest that has booted refuses the old connection. One that was rolled back does not answer
+	// A VM that has booted refuses the old connection. One that was rolled back does not answer
 	// on it.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()

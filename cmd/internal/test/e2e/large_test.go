@@ -14,9 +14,9 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
-// TestLarge: a guest with eight disks and four network cards, with clients on all of them, loses
-// its machine. In full its first disk has 40 GiB, of which 20 are in use. It reports how long the
-// copies take, what the status says meanwhile, and how much memory colod needs.
+// TestLarge: a VM with eight disks and four network cards, with clients on all of them, loses its
+// primary's QEMU. In full its first disk has 40 GiB, of which 20 are in use. It reports how long
+// the copies take, what the status says meanwhile, and how much memory colod needs.
 func TestLarge(t *testing.T) {
 	beside(t)
 	size, used, more := int64(256<<20), int64(64<<20), "16M"

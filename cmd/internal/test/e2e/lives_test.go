@@ -19,9 +19,9 @@ import (
 )
 
 // TestLives gives two hosts random lives: power, disks, cables, bridges and etcd are lost and come
-// back in any order, and operators type commands at the wrong time. No write that the guest has
-// answered is lost, no two nodes say different things in the guest's name, and soon after the last
-// repair the guest is in service again.
+// back in any order, and operators type commands at the wrong time. No write that the VM has
+// answered is lost, no two hosts send different bytes in the VM's name, and soon after the last
+// repair the VM is in service again.
 func TestLives(t *testing.T) {
 	beside(t)
 	// The troubles are short, and have to be noticed. A host that is taken for lost is one more of
@@ -60,15 +60,15 @@ func TestLives(t *testing.T) {
 	record(t, map[string]any{"served_s": served, "protected_s": protected})
 }
 
-// life is what happens to two hosts between two moments in which the guest is protected.
+// life is what happens to two hosts between two moments in which the VM is protected.
 type life struct {
 	t    *testing.T
 	l    *lab.Lab
 	rng  *rand.Rand
 	said []string
-	off  bool // an operator has shut the guest down
+	off  bool // an operator has shut the VM down
 
-	silent int // seconds without the guest after the last repair
+	silent int // seconds without the VM after the last repair
 }
 
 func (f *life) String() string { return strings.Join(f.said, ", ") }
@@ -81,7 +81,7 @@ func (f *life) note(format string, args ...any) {
 func (f *life) live() {
 	hosts := slices.Clone(f.l.Nodes())
 	if f.rng.IntN(4) == 0 {
-		// Only now, as both nodes have the guest's data, may one of them lose its own.
+		// Only now, as both hosts have the VM's data, may one of them lose its own data.
 		node := hosts[f.rng.IntN(len(hosts))]
 		f.note("%s loses power and its disk", node)
 		fault(f.t, f.l, lab.KillNode, node)
@@ -105,7 +105,7 @@ func (f *life) live() {
 	fault(f.t, f.l, lab.Heal, "") // etcd too
 }
 
-// want is called for each second without the guest. Whoever shut it down types start until it is
+// want is called for each second without the VM. Whoever shut it down types start until it is
 // back: it may still be ending, and start is refused for that. If the copy died just before the
 // primary's host, colod cannot know whether the primary went on alone, and leaves it to a person.
 func (f *life) want() {
@@ -159,7 +159,7 @@ func (f *life) operator(node, words string) {
 	f.note("%s is typed on %s (%s)", words, node, strings.TrimSpace(strings.Split(string(out)+fmt.Sprint(err), "\n")[0]))
 }
 
-// saving is a client whose numbers the guest's redis saves on the disk before it answers.
+// saving is a client whose numbers the VM's redis saves on the disk before it answers.
 type saving struct {
 	answered atomic.Int64 // the last number
 	lost     atomic.Bool  // a number has come again

@@ -169,7 +169,7 @@ func up(t *testing.T, what string, opt lab.Options) *lab.Lab {
 	return l
 }
 
-// sharedLab is one protected pair that many tests use one after the other: each
+// sharedLab is one protected VM that many tests use one after the other: each
 // leaves it protected, or takes it down.
 type sharedLab struct {
 	progress

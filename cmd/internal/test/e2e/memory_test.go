@@ -16,17 +16,17 @@ import (
 	"colod/qmp"
 )
 
-// changing is how many MiB of memory the guest changes all the time.
+// changing is how many MiB of memory the VM changes all the time.
 const changing = 16
 
-// TestChangingMemory: a guest checks and changes its memory all the time, and each checkpoint sends
-// only the differences. Its machine is lost again and again, also within a checkpoint, and it never
-// finds anything wrong. COLOD_QEMU names another QEMU.
+// TestChangingMemory: a VM checks and changes its memory all the time, and each checkpoint sends
+// only the differences. Its primary's QEMU is lost again and again, also within a checkpoint, and
+// the VM never finds anything wrong. COLOD_QEMU names another QEMU.
 func TestChangingMemory(t *testing.T) {
 	beside(t)
 	// A bound on pauses would cut the checkpoints that this test looks at into smaller ones.
 	l := up(t, "memory", lab.Options{Changing: changing, Differences: "64M", Checkpoint: "{max_pause: 0s}", QEMU: os.Getenv("COLOD_QEMU")})
-	if _, err := l.SlowWire(t.Context(), "1gbit"); err != nil { // on a faster wire the nodes may send whole pages
+	if _, err := l.SlowWire(t.Context(), "1gbit"); err != nil { // on a faster wire the hosts may send whole pages
 		t.Fatal(err)
 	}
 	if said := consoles(t, l); !strings.Contains(said, guest.DirtyReady) {
@@ -61,7 +61,7 @@ func TestChangingMemory(t *testing.T) {
 }
 
 // differences asks for checkpoints until one sends only what differs. That takes two or more: a
-// page is known once it was sent, and a guest that got little time between two checkpoints has not
+// page is known once it was sent, and a VM that got little time between two checkpoints has not
 // changed all of its pages yet.
 func differences(t *testing.T, l *lab.Lab, s *lab.Status) *api.CheckpointRecord {
 	t.Helper()
@@ -80,7 +80,7 @@ func differences(t *testing.T, l *lab.Lab, s *lab.Status) *api.CheckpointRecord 
 	return nil
 }
 
-// consoles is what the two machines of the guest have printed.
+// consoles is what the two copies of the VM have printed.
 func consoles(t *testing.T, l *lab.Lab) string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(l.Dir(), "*", "r", "vm", "*", qmp.FileConsole))

@@ -21,7 +21,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestMessages: a node dies, its guest is taken over, the node comes back, and then its network
+// TestMessages: a host dies, its VM is taken over, the host comes back, and then its network
 // fails for some seconds. Mail, a webhook and a command get the takeover and the new protection
 // once each, and nothing else. A receiver that was down gets its message later. At last both hosts
 // lose power, which the webhook and the banner report.
@@ -135,7 +135,7 @@ func checkPowerFailureIsReported(t *testing.T, l *lab.Lab, r *receivers) {
 	}
 }
 
-// receivers get the messages of a lab's nodes in the three ways that colod has: a mail server and a
+// receivers get the messages of a lab's hosts in the three ways that colod has: a mail server and a
 // web server beside the clients, and a command that writes a file.
 type receivers struct {
 	t         *testing.T
@@ -151,7 +151,7 @@ type receivers struct {
 
 var receiverPorts = map[string]int{"mail": 25, "webhook": 80}
 
-// receive starts the receivers, and returns when both nodes know them and the guest is protected.
+// receive starts the receivers, and returns when both hosts know them and the VM is protected.
 func receive(t *testing.T, l *lab.Lab) *receivers {
 	t.Helper()
 	r := &receivers{t: t, l: l, file: filepath.Join(l.Dir(), "messages"), listeners: map[string]net.Listener{}}
@@ -170,7 +170,7 @@ notify:
   command: [sh, -c, 'printf "%%s\n" "$COLOD_JSON" >>"$0"', %[4]q]
 `, lab.ClientIPv4, receiverPorts["mail"], receiverPorts["webhook"], r.file)
 	for i, node := range lab.Nodes {
-		// The nodes reach the receivers as hosts reach a site's servers: with an address on the
+		// The hosts reach the receivers as hosts reach a site's servers: with an address on the
 		// bridge.
 		if out, err := l.Command(t.Context(), node, "ip", "addr", "add", fmt.Sprintf("192.0.2.%d/24", 201+i), "dev", lab.Bridge).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

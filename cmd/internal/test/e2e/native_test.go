@@ -35,8 +35,8 @@ func everyClient() []client.Load {
 	}
 }
 
-// soundByItself shows that the guest, its services and the checking clients are
-// sound by themselves: what fails with a pair and not here is colod's fault.
+// soundByItself shows that the VM, its services and the checking clients are sound by themselves:
+// what fails with a protected VM and not here is colod's fault.
 func soundByItself(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	finished(t, begin(t, l, func(r client.Report) bool { return r.Rounds > 0 }, everyClient()...))
@@ -70,7 +70,7 @@ func colod(t *testing.T, args ...string) (stdout, stderr string, err error) {
 }
 
 // TestLabCommands goes the way of a user: up, exec, status, down, each with its
-// output and its errors. In between, clients try the unprotected guest.
+// output and its errors. In between, clients try the unprotected VM.
 func TestLabCommands(t *testing.T) {
 	beside(t)
 	name := labName("cli")

@@ -185,7 +185,7 @@ func importedVM(t *testing.T, mode, bus string, smp int) ordinaryVM {
 	return vm
 }
 
-// trims deletes a large file, and sees the images of both nodes get smaller.
+// trims deletes a large file, and sees the images of both hosts get smaller.
 func (vm ordinaryVM) trims(t *testing.T) {
 	t.Helper()
 	if err := vm.AwaitState(t.Context(), "protected"); err != nil {
@@ -222,7 +222,7 @@ func (vm ordinaryVM) trims(t *testing.T) {
 
 func (vm ordinaryVM) ssh(ctx context.Context, command string, options ...string) (string, error) {
 	args := append([]string{"ssh"}, client.SSHArgs(filepath.Join(vm.dir, "id_ed25519"), filepath.Join(vm.dir, "known_hosts"))...)
-	// A guest that restarts may not end its connections: the client has to ask.
+	// A VM that restarts may not end its connections: the client has to ask.
 	args = append(append(args, "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=6"), options...)
 	out, err := vm.Command(ctx, lab.Client, append(args, "root@"+image.GuestIPv4, command)...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
@@ -259,7 +259,7 @@ func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 	v.leave(t)
 }
 
-// precedes waits until the guest runs its agent, and the program that sets its clock, before other
+// precedes waits until the VM runs its agent, and the program that sets its clock, before other
 // programs. Each new connection costs a checkpoint, for which the clock is set.
 func (vm ordinaryVM) precedes(t *testing.T) {
 	t.Helper()
@@ -274,7 +274,7 @@ func (vm ordinaryVM) precedes(t *testing.T) {
 	}
 }
 
-// answers waits until the agent has told the new primary the guest's clock.
+// answers waits until the agent has told the new primary the VM's clock.
 func (vm ordinaryVM) answers(t *testing.T, since time.Time) {
 	t.Helper()
 	for {
@@ -290,7 +290,7 @@ func (vm ordinaryVM) answers(t *testing.T, since time.Time) {
 	}
 }
 
-// reboot restarts the guest from inside, and returns when it serves and is protected.
+// reboot restarts the VM from inside, and returns when it serves and is protected.
 func (vm ordinaryVM) reboot(t *testing.T) {
 	t.Helper()
 	const id = "cat /proc/sys/kernel/random/boot_id"
@@ -306,11 +306,11 @@ func (vm ordinaryVM) reboot(t *testing.T) {
 	t.Logf("rebooted from inside after %.0f s", time.Since(start).Seconds())
 }
 
-// serving waits until the guest's servers have started, in a boot that is right.
+// serving waits until the VM's servers have started, in a boot that is right.
 func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 	t.Helper()
 	for start := time.Now(); ; time.Sleep(time.Second) {
-		// A login costs an emulated guest seconds, which its boot needs. So none is tried before
+		// A login costs an emulated VM seconds, which its boot needs. So none is tried before
 		// the database listens.
 		id, err := "", vm.In(lab.Client, func() error {
 			conn, err := net.DialTimeout("tcp", image.GuestIPv4+":5432", 5*time.Second)
@@ -324,7 +324,7 @@ func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 		}
 		if err == nil && right(id) {
 			return
-		} else if time.Since(start) > 10*time.Minute { // an emulated pair needs two minutes on a fast host
+		} else if time.Since(start) > 10*time.Minute { // an emulated, protected VM needs two minutes on a fast host
 			t.Fatalf("the guest has not booted: %v: %s", err, id)
 		}
 	}

@@ -151,7 +151,7 @@ func wantKept(t *testing.T, l *lab.Lab, what, node, content string) {
 }
 
 // setHostBack gives the primary's host an older state of its whole file system, in which colod's
-// notes fit the image. The record shows that they are old, so the other host starts the guest.
+// notes fit the image. The record shows that they are old, so the other host starts the VM.
 func setHostBack(t *testing.T, l *lab.Lab, w *writer) {
 	st, older := awaitRoles(t, l, "", ""), filepath.Join(t.TempDir(), "volume")
 	for _, back := range []bool{false, true} {
@@ -169,7 +169,7 @@ func setHostBack(t *testing.T, l *lab.Lab, w *writer) {
 	must.OK(t, w.await(t, 3*time.Minute))
 }
 
-// cutAtRandom cuts the power of one host or of both. Some rounds begin while the pair still
+// cutAtRandom cuts the power of one host or of both. Some rounds begin while the VM still
 // recovers from the round before.
 func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 	random := rand.New(rand.NewPCG(seed, 49))
@@ -251,7 +251,7 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 		}
 		counts[kind]++
 		heal()
-		if both && random.IntN(8) > 0 { // the power fails again, and the guest boots much faster while nobody copies it
+		if both && random.IntN(8) > 0 { // the power fails again, and the VM boots much faster while nobody copies it
 			if node := awaitStart(t, l); node != "" {
 				time.Sleep(within(500 * time.Millisecond))
 				cutPower(t, l, nil, other(node))
@@ -316,7 +316,7 @@ func cutWhileResizing(t *testing.T, l *lab.Lab, w *writer) {
 	}
 }
 
-// awaitStart returns the node that has started the guest; "" if none does.
+// awaitStart returns the host that has started the VM; "" if none does.
 func awaitStart(t *testing.T, l *lab.Lab) string {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if st, err := l.Status(t.Context()); err == nil && st.Node == st.Speaker && slices.Contains([]string{"solo", "syncing", "protected"}, st.State) {
@@ -330,7 +330,7 @@ func ledgerOf(l *lab.Lab, node string) (disk.Ledger, error) {
 	return (&disk.Layout{Dir: filepath.Join(l.StateDir(node), "disks", "guest")}).Ledger()
 }
 
-// cutPower cuts the power of one node or two. The second cut waits for between, unless that is nil.
+// cutPower cuts the power of one host or two. The second cut waits for between, unless that is nil.
 func cutPower(t *testing.T, l *lab.Lab, between func(), nodes ...string) {
 	t.Helper()
 	if between == nil && len(nodes) > 1 {
@@ -350,7 +350,7 @@ func cutPower(t *testing.T, l *lab.Lab, between func(), nodes ...string) {
 	must.OK(t, errors.Join(errs...))
 }
 
-// writer writes numbered values to a ring of keys in the guest's redis, which syncs each before it
+// writer writes numbered values to a ring of keys in the VM's redis, which syncs each before it
 // answers. On each new connection, the ring must hold an unbroken run of numbers that ends with the
 // last confirmed one, or with the one that was under way.
 type writer struct {
@@ -448,7 +448,7 @@ func (w *writer) write(c net.Conn) {
 	}
 }
 
-// reconnect spares the writer the wait for a guest that has lost its connection.
+// reconnect spares the writer the wait for a VM that has lost its connection.
 func (w *writer) reconnect(excused bool) {
 	w.excused.Store(excused)
 	if c := w.conn.Load(); c != nil {

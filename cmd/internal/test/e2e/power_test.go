@@ -14,17 +14,17 @@ import (
 )
 
 // TestPowerFailure walks through the tables of "Both hosts lost power" in docs/troubleshooting.md:
-// whichever host comes back, the guest goes on from the last state that a client has seen, or a
+// whichever host comes back, the VM goes on from the last state that a client has seen, or a
 // person decides.
 func TestPowerFailure(t *testing.T) {
 	besideEarly(t)
 	l := up(t, "power", lab.Options{Disk: "32M", NoRestart: true})
 	const primary, secondary = 0, 1
 	const force = "start guest --force --yes"
-	saved := "" // what is on the guest's disk
+	saved := "" // what is on the VM's disk
 	for _, c := range []struct {
 		what    string
-		alone   bool // the guest ran unprotected when the primary's host lost power
+		alone   bool // the VM ran unprotected when the primary's host lost power
 		newDisk bool // the primary's host has one
 		back    []int
 		says    string // what the status then says on the last of these hosts, until somebody types, or the others are back
@@ -124,7 +124,7 @@ func stopDaemons(l *lab.Lab, hosts []string) {
 	}
 }
 
-// newDisk leaves a host without the guest's image and without all that colod had noted.
+// newDisk leaves a host without the VM's image and without all that colod had noted.
 func newDisk(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	for _, path := range []string{l.DiskImage(node), filepath.Join(filepath.Dir(l.DiskImage(node)), "state")} {
@@ -134,7 +134,7 @@ func newDisk(t *testing.T, l *lab.Lab, node string) {
 	}
 }
 
-// typed runs a command of colod on a node until it says what is wanted: a daemon that has just
+// typed runs a command of colod on a host until it says what is wanted: a daemon that has just
 // started knows little.
 func typed(t *testing.T, l *lab.Lab, node, command, want string) {
 	t.Helper()

@@ -16,8 +16,8 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
-// service is a way to use a guest over some connections at once. Threads on several processors take
-// turns in another order in each copy of the guest, which is seen where an answer depends on what
+// service is a way to use a VM over some connections at once. Threads on several processors take
+// turns in another order in each copy of the VM, which is seen where an answer depends on what
 // other connections asked before.
 type service struct {
 	name string
@@ -42,7 +42,7 @@ var (
 )
 
 // processors counts what several processors cost a Debian with nginx and PostgreSQL; TestSizes does
-// so for the lab's guest.
+// so for the lab's VM.
 func processors(t *testing.T) {
 	for _, smp := range []int{1, 2, 4} {
 		t.Run(fmt.Sprintf("smp=%d", smp), func(t *testing.T) {

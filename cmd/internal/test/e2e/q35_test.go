@@ -6,8 +6,8 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestQ35: a guest has the machine that most VMs of libvirt have. It loses its VM under use, stays
-// protected through a reboot, and loses its VM again.
+// TestQ35: a VM has the machine type that most VMs of libvirt have. It loses its primary's QEMU
+// under use, stays protected through a reboot, and loses its primary's QEMU again.
 func TestQ35(t *testing.T) {
 	beside(t)
 	l := up(t, "q35", lab.Options{Machine: "q35"})

@@ -61,7 +61,7 @@ func awaitPrimaryStatus(t *testing.T, l *lab.Lab, what string, is func(*lab.Stat
 	}
 }
 
-// reprotect waits until the pair is protected in a later generation.
+// reprotect waits until the VM is protected in a later generation.
 func reprotect(t *testing.T, l *lab.Lab, before *lab.Status) *lab.Status {
 	t.Helper()
 	return awaitPrimaryStatus(t, l, "new protection", func(st *lab.Status) bool { return st.Generation > before.Generation && replicating(st) })
@@ -184,7 +184,7 @@ func TestReboots(t *testing.T) {
 	}
 }
 
-// countResets is the number of checkpoints that a node has taken because its guest was reset.
+// countResets is the number of checkpoints that a host has taken because its VM was reset.
 func countResets(t *testing.T, l *lab.Lab, node string) uint64 {
 	t.Helper()
 	st, err := l.NodeStatus(t.Context(), node)

@@ -15,8 +15,8 @@ import (
 	"colod/qmp"
 )
 
-// TestRegisteredSpare has a third node that is in no pair's list: only the registry in etcd knows
-// it. It takes the place of a secondary that is lost, and then the speaker moves to it, as a
+// TestRegisteredSpare has a third host that is in no VM's list of hosts: only the registry in etcd
+// knows it. It takes the place of a secondary that is lost, and then the primary moves to it, as a
 // planned act, under the eyes of the same clients.
 func TestRegisteredSpare(t *testing.T) {
 	beside(t)
@@ -39,7 +39,7 @@ func TestRegisteredSpare(t *testing.T) {
 	st = awaitRoles(t, l, lab.NodeC, "")
 	t.Logf("the speaker moved to %s: %s", lab.NodeC, st.Reason)
 	fault(t, l, lab.Heal, first.Standby)
-	// From there to the node that has just come back, which has no role.
+	// From there to the host that has just come back, which has no role.
 	awaitPeers(t, l, first.Standby)
 	if err := l.Operate(t.Context(), lab.NodeC, "migrate", st.Pair, "--to", first.Standby, "--role", "primary"); err != nil {
 		t.Fatal(err)
@@ -49,9 +49,9 @@ func TestRegisteredSpare(t *testing.T) {
 	finished(t, s)
 }
 
-// TestForeignMigration lets somebody else migrate the guest away at QEMU's own monitor while colod
-// does not run: the next colod finds what remained, takes it for no failure, and no node starts the
-// guest a second time.
+// TestForeignMigration lets somebody else migrate the VM away at QEMU's own monitor while colod
+// does not run: the next colod finds what remained, takes it for no failure, and no host starts the
+// VM a second time.
 func TestForeignMigration(t *testing.T) {
 	beside(t)
 	l := up(t, "foreign", lab.Options{NoRestart: true, Arbiter: "etcd", Members: 1})
@@ -61,11 +61,11 @@ func TestForeignMigration(t *testing.T) {
 		}
 	})
 	before := awaitRoles(t, l, "", "")
-	fault(t, l, lab.KillNode, before.Standby) // the guest is to be alone: one that is being copied cannot be migrated
+	fault(t, l, lab.KillNode, before.Standby) // the VM must be unprotected, because a VM that is being copied cannot be migrated
 	awaitSpeaker(t, l, before)
 	awaitNode(t, l, before.Speaker, "solo") // before that it is still being freed from its copy
-	// Its VM forgets COLO right after that, and nobody waits for it; what is asked of the VM now
-	// waits behind it.
+	// The primary's QEMU forgets COLO right after that, and nobody waits for it; what is asked of
+	// QEMU now waits behind it.
 	for _, what := range []string{"pause", "resume"} {
 		if err := l.Operate(t.Context(), before.Speaker, what, before.Pair); err != nil {
 			t.Fatal(err)
@@ -96,7 +96,7 @@ func TestForeignMigration(t *testing.T) {
 	again(t, l)
 }
 
-// awaitNode waits until a node's pair is in a state.
+// awaitNode waits until a host's VM is in a state.
 func awaitNode(t *testing.T, l *lab.Lab, node, state string) {
 	t.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -110,7 +110,7 @@ func awaitNode(t *testing.T, l *lab.Lab, node, state string) {
 	}
 }
 
-// migrateAway tells the QEMU at the monitor to migrate its guest to the unix socket at, where it is
+// migrateAway tells the QEMU at the monitor to migrate its VM to the unix socket at, where it is
 // swallowed.
 func migrateAway(monitor, at string) error {
 	ln, err := net.Listen("unix", at)
@@ -170,7 +170,7 @@ func migrateAway(monitor, at string) error {
 	if _, err := ask("qmp_capabilities", map[string]any{}); err != nil {
 		return err
 	}
-	// The guest was protected before, and QEMU keeps what a migration of it is to do: colod has to
+	// The VM was protected before, and QEMU keeps what a migration of it is to do: colod has to
 	// have taken it back.
 	have, err := ask("query-migrate-capabilities", map[string]any{})
 	if err != nil {

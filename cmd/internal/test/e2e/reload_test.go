@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// reloadWith changes a node's file, and types colod reload there.
+// reloadWith changes a host's file, and types colod reload there.
 func reloadWith(t *testing.T, l *lab.Lab, node string, edit func(string) string) error {
 	t.Helper()
 	file := filepath.Join(l.Dir(), node, "colod.yaml")
@@ -24,7 +24,7 @@ func reloadWith(t *testing.T, l *lab.Lab, node string, edit func(string) string)
 	return l.Operate(t.Context(), node, "reload")
 }
 
-// awaitPairProtected waits until node says that it has the primary of a pair, which is protected in
+// awaitPairProtected waits until host says that it has the primary of a VM, which is protected in
 // a generation after the given one.
 func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint64) api.PairStatus {
 	t.Helper()
@@ -42,9 +42,9 @@ func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint6
 	}
 }
 
-// TestReload adds, changes and removes a second guest while clients use the first one, which keeps
-// its generation. Then the first guest's own entry needs a new secondary, before and after a
-// takeover, and its clients go on.
+// TestReload adds, changes and removes a second VM while clients use the first VM, which keeps its
+// generation. Then the first VM's own entry needs a new secondary, before and after a takeover, and
+// its clients go on.
 func TestReload(t *testing.T) {
 	beside(t)
 	l := up(t, "reload", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
@@ -52,7 +52,7 @@ func TestReload(t *testing.T) {
 	name := status(t, l).Pair
 	first := awaitPairProtected(t, l, lab.NodeA, name, 0)
 
-	// The second guest has no system: its firmware looks for one.
+	// The second VM has no system: its firmware looks for one.
 	var entry string
 	must.OK(t, reloadWith(t, l, lab.NodeB, func(text string) string {
 		accel, _ := l.Accel()
@@ -65,7 +65,7 @@ func TestReload(t *testing.T) {
 	second := awaitPairProtected(t, l, lab.NodeA, "second", 0)
 
 	changed := strings.Replace(entry, "lockstep", "epoch", 1)
-	for _, node := range []string{lab.NodeB, lab.NodeA} { // the first edit changes both nodes
+	for _, node := range []string{lab.NodeB, lab.NodeA} { // the first edit changes both hosts
 		must.OK(t, reloadWith(t, l, node, strings.NewReplacer(entry, changed).Replace))
 		if now := awaitPairProtected(t, l, lab.NodeA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "epoch") {
 			t.Errorf("after the reload on %s, the second guest has another generation, or the mode %s", node, now.Mode)

@@ -10,7 +10,7 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestReplaceWitness gives a pair a new, empty witness under load. Nothing is restarted, the
+// TestReplaceWitness gives a VM a new, empty witness under load. Nothing is restarted, the
 // generation stays, and the copy from before takes over afterwards.
 func TestReplaceWitness(t *testing.T) {
 	beside(t)

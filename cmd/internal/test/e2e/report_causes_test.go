@@ -168,7 +168,7 @@ func (r *reportLab) reseed() {
 	}
 }
 
-// ephemeralPort: a server at the client's side, which the guest asks: each copy opens the
+// ephemeralPort: a server at the client's side, which the VM asks: each copy opens the
 // connection from a port of its own.
 func (r *reportLab) ephemeralPort(ok func(*report.Report) bool) {
 	t := r.t
@@ -192,7 +192,7 @@ func (r *reportLab) ephemeralPort(ok func(*report.Report) bool) {
 	}
 }
 
-// findLongJob returns the path of a job that keeps the guest's processor busy for at least d.
+// findLongJob returns the path of a job that keeps the VM's processor busy for at least d.
 func (r *reportLab) findLongJob(d time.Duration) string {
 	for n := 1000; ; n *= 2 {
 		path := fmt.Sprint("/job/float?n=", n)

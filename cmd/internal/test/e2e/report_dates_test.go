@@ -11,12 +11,12 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
-// aroundChange is how long before and after a change of the guest's second it is asked for the
+// aroundChange is how long before and after a change of the VM's second it is asked for the
 // date.
 const aroundChange = 50 * time.Millisecond
 
-// askDates asks the guest for the date over one connection for some time, and returns all that it
-// said. It does so without a pause where the guest's second changes: nowhere else can one copy's
+// askDates asks the VM for the date over one connection for some time, and returns all its
+// responses. It does so without a pause where the VM's second changes: nowhere else can one copy's
 // clock show another date than the other's.
 func (r *reportLab) askDates(d time.Duration) []byte {
 	r.t.Helper()

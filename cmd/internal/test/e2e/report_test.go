@@ -20,7 +20,7 @@ import (
 	"colod/internal/test/browser"
 )
 
-// reportLab is a protected pair whose differences are told by their bytes: a slower copy is waited
+// reportLab is a protected VM whose differences are told by their bytes: a slower copy is waited
 // for so long that its silence does not come first.
 type reportLab struct {
 	t *testing.T
@@ -29,7 +29,7 @@ type reportLab struct {
 	seen  []*report.Report // chosen ones, for the exports
 }
 
-// TestReports: what an operator is told of divergences, on a real pair: causes, formats, a
+// TestReports: what an operator is told of divergences, on a real VM: causes, formats, a
 // recording and its replay, a tolerance, and the page.
 func TestReports(t *testing.T) {
 	beside(t)
@@ -50,7 +50,7 @@ func TestReports(t *testing.T) {
 	}
 }
 
-// protected waits for the pair, and returns its state.
+// protected waits for the VM, and returns its state.
 func (r *reportLab) protected() *lab.Status {
 	r.t.Helper()
 	if err := r.AwaitState(r.t.Context(), "protected"); err != nil {
@@ -60,7 +60,7 @@ func (r *reportLab) protected() *lab.Status {
 }
 
 // client runs a command on the client's host and returns what it said. It may fail: a client that
-// asks a guest whose host dies is not the matter here.
+// asks a VM whose host dies is not the matter here.
 func (r *reportLab) client(argv ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
@@ -78,7 +78,7 @@ func (r *reportLab) curl(path string, seconds int) []byte {
 	return out
 }
 
-// speaker is the API of the node that writes the reports.
+// speaker returns the API of the primary's host, which writes the reports.
 func (r *reportLab) speaker() (*api.Client, *lab.Status) {
 	r.t.Helper()
 	st := status(r.t, r.Lab)

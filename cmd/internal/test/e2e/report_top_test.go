@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// top: colod top in a real terminal shows the live pair and why its copies diverged, and gives the
+// top: colod top in a real terminal shows the live VM and why its copies diverged, and gives the
 // terminal back.
 func (r *reportLab) top(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "tmux")

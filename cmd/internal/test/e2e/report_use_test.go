@@ -19,7 +19,7 @@ import (
 	"colod/internal/test/browser"
 )
 
-// mixture is what a busy guest does: streams both ways, small answers, encrypted ones, and some
+// mixture is what a busy VM does: streams both ways, small answers, encrypted ones, and some
 // that cannot agree.
 func (r *reportLab) mixture() []client.Load {
 	return []client.Load{
@@ -72,7 +72,7 @@ func (r *reportLab) replay(t *testing.T) {
 		"frames": res.Replayed.Releases, "divergences": res.Replayed.Divergences, "same": res.Same})
 }
 
-// page: Chromium shows both nodes' pages of the live pair, its reports, and a failover as it
+// page: Chromium shows both hosts' pages of the live VM, its reports, and a failover as it
 // happens.
 func (r *reportLab) page(t *testing.T) {
 	st := r.protected()

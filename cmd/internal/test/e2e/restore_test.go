@@ -15,8 +15,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRestore: the commands of the manual on a running pair. A damaged backup changes nothing. A
-// good one is restored from the secondary's node, and when both hosts have lost their images. In
+// TestRestore: the commands of the manual on a running VM. A damaged backup changes nothing. A
+// good one is restored from the secondary's host, and when both hosts have lost their images. In
 // full, the command is interrupted, and the power of both hosts is cut before and after the
 // exchange.
 func TestRestore(t *testing.T) {
@@ -97,8 +97,8 @@ func TestRestore(t *testing.T) {
 		t.Errorf("a restore has cast doubt on the images: %q", kept)
 	}
 
-	// The primary loses its image while the guest is shut down. The other node's is newer than the
-	// backup.
+	// The primary loses its image while the VM is shut down. The other host's image is newer than
+	// the backup.
 	write("wednesday")
 	primary := status(t, l).Speaker
 	works(primary, "shutdown", "guest")

@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestResync loses VMs and hosts while the guest writes all over a disk without syncing. Protection
+// TestResync loses QEMUs and hosts while the VM writes all over a disk without syncing. Protection
 // must come back without reading the disk's data, and a full comparison must then find no
 // difference. Further cases add a database's scattered writes, of which no confirmed one may be
 // lost.
@@ -28,10 +28,10 @@ func TestResync(t *testing.T) {
 	})
 	content := make([]byte, data)
 	rand.Read(content)
-	for _, node := range l.Nodes() { // faster than an emulated guest
+	for _, node := range l.Nodes() { // faster than an emulated VM
 		writeImage(t, l.MoreImage(node, 0), 0, content)
 	}
-	// The guest changes the pages of a file while its kernel writes them out, and never writes them
+	// The VM changes the pages of a file while its kernel writes them out, and never writes them
 	// again.
 	inGuest(t, l, `cd $(awk '/vda/{print $2}' /proc/mounts); yes A | head -c 2097152 > /tmp/A; yes B | head -c 2097152 > /tmp/B
 		for n in 1 2 3; do cp /tmp/A busy$n
@@ -43,7 +43,7 @@ func TestResync(t *testing.T) {
 	powerCut := func(nodes ...string) {
 		cutPower(t, l, nil, nodes...)
 		if len(nodes) == 1 {
-			time.Sleep(3 * time.Second) // until the other node has noticed
+			time.Sleep(3 * time.Second) // until the other host has noticed
 		}
 		fault(t, l, lab.Heal, "")
 	}
@@ -51,7 +51,7 @@ func TestResync(t *testing.T) {
 	const (
 		changes amount = iota
 		all
-		either // both nodes claim the guest, and the loser has written its images without a record
+		either // both hosts claim the VM, and the loser has written its images without a record
 	)
 	cases := []struct {
 		name  string
@@ -84,7 +84,7 @@ func TestResync(t *testing.T) {
 		c, before := cases[i%len(cases)], status(t, l)
 		scattered := i/len(cases)%2 == 1
 		must.OK(t, l.AwaitGuest(t.Context()))
-		// The guest writes to 37 places that no sample covers, until it boots again.
+		// The VM writes to 37 places that no sample covers, until it boots again.
 		inGuest(t, l, `if ! [ -e /tmp/count ]; then
 				(n=0; while dd if=/dev/urandom of=/dev/vdb bs=4k count=1 seek=$((n % 37 * 1024 + 300)) oflag=direct; do
 					n=$((n + 1)); echo $n > /tmp/count; done; touch /tmp/failed) < /dev/null > /dev/null 2> /tmp/dd &

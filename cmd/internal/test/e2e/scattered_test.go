@@ -74,7 +74,7 @@ func newDirectWriter(t *testing.T, l *lab.Lab, disk string) *scatterer {
 	return s
 }
 
-// start writes until check, or until the guest is lost.
+// start writes until check, or until the VM is lost.
 func (s *scatterer) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -105,7 +105,7 @@ func (s *scatterer) startAndSpread(t *testing.T) {
 	}
 }
 
-// check ends the writes, and the test if a confirmed one is lost. The guest must be serving. The
+// check ends the writes, and the test if a confirmed one is lost. The VM must be serving. The
 // places of the batch that was under way may hold anything.
 func (s *scatterer) check(t *testing.T) {
 	t.Helper()
@@ -117,7 +117,7 @@ func (s *scatterer) check(t *testing.T) {
 	must.OK(t, s.blocks.Check(ctx, first, end-first))
 }
 
-// wantEqualImages compares all data of a protected pair's disks.
+// wantEqualImages compares all data of a protected VM's disks.
 func wantEqualImages(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	var v api.DisksVerified

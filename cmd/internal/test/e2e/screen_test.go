@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/browser"
 )
 
-// screens: Chromium shows the guest's screen in the pages of both nodes, and what is typed there
-// reaches the guest, before and after a takeover.
+// screens: Chromium shows the VM's screen in the pages of both hosts, and what is typed there
+// reaches the VM, before and after a takeover.
 func screens(t *testing.T, l *lab.Lab) {
 	before := status(t, l)
 	guest := func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil }

@@ -21,11 +21,11 @@ import (
 	"colod/internal/certs"
 )
 
-// TestSecrets: with the default encryption nothing that the guest has in memory or on disk, or
-// says, can be read on the wire between the nodes; asked for "plain", it can, which shows that the
-// test would see it (in full only; that the capture records what is said is also seen by the
-// preambles, which are in clear). Nobody gets in without a certificate of the authority, on any
-// class of connection.
+// TestSecrets: with the default encryption nothing that the VM has in memory or on disk, or sends,
+// can be read on the wire between the hosts; asked for "plain", it can, which shows that the test
+// would see it (in full only; that the capture records what is sent is also seen by the preambles,
+// which are in clear). Nobody gets in without a certificate of the authority, on any class of
+// connection.
 func TestSecrets(t *testing.T) {
 	beside(t)
 	encryptions := []string{"tls"}

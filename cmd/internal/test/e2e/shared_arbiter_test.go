@@ -164,9 +164,9 @@ func signalMembers(l *lab.Lab, sig syscall.Signal) error {
 	return nil
 }
 
-// TestArbiterNotReady: etcd can carry out no takeover. The status of both nodes says so, and how to
-// mend it. The speaker's VM that dies just then is not lost: once etcd is mended the other one goes
-// on, and no client has lost a byte.
+// TestArbiterNotReady: etcd can carry out no takeover. The status of both hosts says so, and how to
+// mend it. If the primary's QEMU dies just then, the VM is not lost: once etcd is mended the
+// secondary takes over, and no client has lost a byte.
 func TestArbiterNotReady(t *testing.T) {
 	sharing(t)
 	for _, c := range unready {
@@ -229,7 +229,7 @@ func TestArbiterNotReady(t *testing.T) {
 	}
 }
 
-// awaitArbiter waits until a node's status says that the arbiter is in the state, and why.
+// awaitArbiter waits until a host's status says that the witness is in the state, and why.
 func awaitArbiter(ctx context.Context, t *testing.T, l *lab.Lab, node, state, why string) {
 	t.Helper()
 	for {

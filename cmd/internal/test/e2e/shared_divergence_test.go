@@ -111,7 +111,7 @@ func TestStaticAgrees(t *testing.T) {
 		before.Divergences.ByReason, after.Divergences.ByReason)
 }
 
-// TestFetchSurvives: a connection that the guest opened lives through a
+// TestFetchSurvives: a connection that the VM opened lives through a
 // takeover as those that it accepted.
 func TestFetchSurvives(t *testing.T) {
 	sharing(t)
@@ -136,7 +136,7 @@ func TestFetchSurvives(t *testing.T) {
 	}
 }
 
-// awaitIperf waits until the guest's iperf3 is ready for a test: between two tests
+// awaitIperf waits until the VM's iperf3 is ready for a test: between two tests
 // its server closes its port for a moment, and while it ends one it turns others
 // away.
 func awaitIperf(t *testing.T, l *lab.Lab) {

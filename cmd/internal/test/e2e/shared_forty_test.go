@@ -8,7 +8,7 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
-// TestFailoversInARow takes the speaker away again and again, in turn by its
+// TestFailoversInARow takes the primary away again and again, in turn by its
 // QEMU, its colod's order and its whole host. The same connections live through
 // all of it, protection comes back by itself each time, and the daemons do not
 // grow. Only the full campaign has enough rounds to show growth.

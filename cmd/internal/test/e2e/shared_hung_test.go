@@ -10,9 +10,9 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestHungVM stops a QEMU process, of either side, idle and while a checkpoint is
-// taken: its node finds that out by itself, clients go on and lose nothing, and the
-// pair is protected again without anybody's help.
+// TestHungVM stops a QEMU process, of either copy, idle and while a checkpoint is taken: its host
+// finds that out by itself, clients go on and lose nothing, and the VM is protected again without
+// anybody's help.
 func TestHungVM(t *testing.T) {
 	sharing(t)
 	for _, c := range []struct {
@@ -41,7 +41,7 @@ func TestHungVM(t *testing.T) {
 				done := make(chan struct{})
 				close(done)
 				if c.busy {
-					// Its outcome does not matter: the VM may stop before, in or after it.
+					// Its outcome does not matter: QEMU may stop before, in or after it.
 					done = make(chan struct{})
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()

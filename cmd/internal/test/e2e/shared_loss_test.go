@@ -14,8 +14,8 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
-// load is what clients do while a machine is lost: eight connections with
-// numbered bytes, half of them over IPv6, an upload and a download.
+// load is what clients do while a QEMU or a host is lost: eight connections with numbered bytes,
+// half of them over IPv6, an upload and a download.
 func load() []client.Load {
 	var loads []client.Load
 	for i := range 8 {
@@ -64,8 +64,7 @@ func watched(t *testing.T, l *lab.Lab, loads []client.Load, after time.Duration,
 	return gap, longest
 }
 
-// awaitSpeaker waits until the record has another speaker than the given one,
-// or, for want "", another generation.
+// awaitSpeaker waits until the ownership record has a later generation than before.
 func awaitSpeaker(t *testing.T, l *lab.Lab, before *lab.Status) (*lab.Status, time.Duration) {
 	t.Helper()
 	start := time.Now()
@@ -90,7 +89,7 @@ func status(t *testing.T, l *lab.Lab) *lab.Status {
 	return st
 }
 
-// replicating reports whether the pair is protected. A single status may be read during a
+// replicating reports whether the VM is protected. A single status may be read during a
 // checkpoint.
 func replicating(st *lab.Status) bool {
 	return st.State == "protected" || st.State == "checkpointing"
@@ -112,8 +111,8 @@ func other(node string) string {
 	return lab.NodeA
 }
 
-// takeover measures, by the survivor's own events, how long after the kill it
-// knew and how long after it the guest ran there alone.
+// takeover measures, by the survivor's own events, how long after the kill the survivor knew of it,
+// and how long after the kill the VM ran there alone.
 func takeover(t *testing.T, l *lab.Lab, survivor string, killed time.Time) (known, alone float64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -142,8 +141,8 @@ func takeover(t *testing.T, l *lab.Lab, survivor string, killed time.Time) (know
 // slowestTakeoverMS is ten times what README promises, because other labs share the processors.
 const slowestTakeoverMS = 10_000
 
-// campaign kills one side's virtual machine again and again, at random
-// instants; every other round within a checkpoint.
+// campaign kills the QEMU of one copy again and again, at random instants; every other round within
+// a checkpoint.
 func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string) {
 	rng := rand.New(rand.NewPCG(seed, uint64(n)))
 	var gaps, longests, known, alone figures
@@ -165,7 +164,7 @@ func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string)
 				if round%2 == 1 {
 					delay := time.Duration(rng.IntN(8000)) * time.Microsecond
 					how = fmt.Sprintf("%v after a checkpoint was asked for", delay)
-					// It fails when the machine dies within it, as it is meant to.
+					// It fails when QEMU dies within it, as it is meant to.
 					go l.Checkpoint(context.WithoutCancel(t.Context()))
 					time.Sleep(delay)
 				}
@@ -204,8 +203,8 @@ func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string)
 	t.Logf("  checkpoints while clients worked before that: %v", reasons)
 }
 
-// TestLossOfPrimary is the main job: the machine that clients talk to dies
-// without warning, and no client loses a byte.
+// TestLossOfPrimary is the main job: the QEMU that clients talk to dies without warning, and no
+// client loses a byte.
 func TestLossOfPrimary(t *testing.T) {
 	sharing(t)
 	campaign(t, lab.KillVM, rounds(2, 20), func(st *lab.Status) string { return st.Speaker })
@@ -217,21 +216,21 @@ func TestLossOfSecondary(t *testing.T) {
 	campaign(t, lab.KillVM, rounds(1, 20), func(st *lab.Status) string { return other(st.Speaker) })
 }
 
-// TestLossOfNode loses the speaker's whole host, of which nobody is told: the
+// TestLossOfNode loses the primary's whole host, of which nobody is told: the
 // connections just fall silent.
 func TestLossOfNode(t *testing.T) {
 	sharing(t)
 	campaign(t, lab.KillNode, rounds(2, 20), func(st *lab.Status) string { return st.Speaker })
 }
 
-// TestOtherFaults breaks what is around the virtual machines; in each case the
-// clients go on, and after mending the pair is protected again.
+// TestOtherFaults breaks what is around the QEMUs; in each case the clients go on, and after
+// mending the VM is protected again.
 func TestOtherFaults(t *testing.T) {
 	sharing(t)
 	for _, f := range []struct {
 		kind      string
-		secondary bool // hits the node that does not speak
-		wire      bool // hits the wire between the nodes
+		secondary bool // hits the secondary's host
+		wire      bool // hits the wire between the hosts
 		slow      bool // in the full campaign only: found out by a deadline of many seconds, or shown by another test too
 		mend      string
 	}{
@@ -279,7 +278,7 @@ func TestOtherFaults(t *testing.T) {
 	}
 }
 
-// TestStatus shows that the lab's word on the pair is complete.
+// TestStatus shows that the lab's status of the VM is complete.
 func TestStatus(t *testing.T) {
 	sharing(t)
 	l := protected(t)

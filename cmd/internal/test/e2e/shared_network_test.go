@@ -14,8 +14,8 @@ import (
 )
 
 // TestClientsNetwork: the host's bridge is made again, and then the cable to the clients is pulled.
-// Clients keep their connections, and hear nothing for a moment only: colod puts the guest's port
-// back, and gives the guest to the node that clients reach.
+// Clients keep their connections, and hear nothing for a moment only: colod puts the VM's port
+// back, and gives the VM to the host that clients reach.
 func TestClientsNetwork(t *testing.T) {
 	sharing(t)
 	l := protected(t)
@@ -40,7 +40,7 @@ func TestClientsNetwork(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	if err := l.AwaitState(ctx, "protected"); err != nil { // on a slow machine the guest may have moved meanwhile
+	if err := l.AwaitState(ctx, "protected"); err != nil { // on a slow machine the VM may have moved meanwhile
 		t.Fatal(err)
 	}
 	if before, err = l.Status(ctx); err != nil {

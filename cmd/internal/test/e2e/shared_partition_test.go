@@ -9,12 +9,12 @@ import (
 	"colod/deploy/lab/wiretap"
 )
 
-// partitionCase is one way for nodes to lose each other, with the arbiter there
+// partitionCase is one way for hosts to lose each other, with the witness there
 // or not.
 type partitionCase struct {
 	name    string
 	fault   func(st *lab.Status) lab.Fault
-	arbiter func(st *lab.Status) *lab.Fault // what happens to the arbiter before that
+	arbiter func(st *lab.Status) *lab.Fault // what happens to the witness before that
 	away    bool                            // nobody can win while it lasts
 	every   bool                            // also in the short run
 }
@@ -85,7 +85,7 @@ func watch(t *testing.T, l *lab.Lab) *wiretap.Witness {
 	return w
 }
 
-// said is how many bytes of TCP streams left any node so far.
+// said is how many bytes of TCP streams left any host so far.
 func said(t *testing.T, w *wiretap.Witness) (n uint64) {
 	t.Helper()
 	r, err := w.Report()
@@ -98,9 +98,9 @@ func said(t *testing.T, w *wiretap.Witness) (n uint64) {
 	return n
 }
 
-// TestPartitions cuts nodes off from each other under load: at no position of
-// any stream do two nodes say different bytes, nothing is lost, the service
-// resumes, and while nobody can win the record nobody speaks.
+// TestPartitions cuts hosts off from each other under load: at no position of any stream do two
+// hosts send different bytes, nothing is lost, the service resumes, and while nobody can win the
+// record no host sends.
 func TestPartitions(t *testing.T) {
 	sharing(t)
 	var gaps figures
@@ -138,7 +138,7 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 		before := status(t, l)
 		if c.arbiter != nil {
 			breakLab(t, l, *c.arbiter(before))
-			// A healthy pair goes on without it.
+			// A healthy, protected VM keeps running without the witness.
 			time.Sleep(2 * time.Second)
 			if now := status(t, l); !replicating(now) {
 				t.Errorf("the arbiter's absence changed a healthy pair: %s: %s", now.State, now.Reason)
@@ -168,8 +168,8 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 	return gap
 }
 
-// quiet waits until every node that lost its peer knows it, and checks that from
-// then on nobody says anything: neither can win the record.
+// quiet waits until every host that lost its peer knows it, and checks that from then on no host
+// sends anything: neither can win the record.
 func quiet(t *testing.T, l *lab.Lab, w *wiretap.Witness) {
 	t.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -214,7 +214,7 @@ func breakLab(t *testing.T, l *lab.Lab, f lab.Fault) {
 	t.Log(said)
 }
 
-// again waits until the pair is protected, and returns how long that took.
+// again waits until the VM is protected, and returns how long that took.
 func again(t *testing.T, l *lab.Lab) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -226,7 +226,7 @@ func again(t *testing.T, l *lab.Lab) time.Duration {
 	return time.Since(start)
 }
 
-// TestBlips cuts paths between the nodes for a moment, each alone and all at
+// TestBlips cuts paths between the hosts for a moment, each alone and all at
 // once: clients go on, and protection is whole again.
 func TestBlips(t *testing.T) {
 	sharing(t)

@@ -20,10 +20,10 @@ type operation struct {
 	name  string
 	words func(st *lab.Status) []string
 	then  []string // asked for after a while: what undoes it
-	ends  bool     // no guest runs afterwards
-	cuts  bool     // the guest's connections end, as they would on a host without colod
-	moves bool     // the other node speaks afterwards
-	start []string // to have a guest again
+	ends  bool     // no VM runs afterwards
+	cuts  bool     // the VM's connections end, as they would on a host without colod
+	moves bool     // the other host has the primary afterwards
+	start []string // to have a VM again
 }
 
 func of(words ...string) func(*lab.Status) []string {
@@ -55,8 +55,8 @@ type cell struct {
 	Refused   int     `json:"refused"`         // it told that it did not
 	False     int     `json:"false_failovers"` // roles changed though nothing had failed
 	Missed    int     `json:"missed_faults"`   // the end is neither protected nor an end on purpose
-	Detected  figures `json:"detected_ms"`     // from the fault to the first reaction of a node
-	Recovered figures `json:"recovered_ms"`    // from the fault until the guest ran on without what was lost
+	Detected  figures `json:"detected_ms"`     // from the fault to the first reaction of a host
+	Recovered figures `json:"recovered_ms"`    // from the fault until the VM ran on without what was lost
 	Again     figures `json:"protected_ms"`    // from mending until protected
 }
 
@@ -155,7 +155,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 			t.Errorf("%s without any fault: %v", op.name, opErr)
 		}
 		if op.then != nil {
-			// Whatever became of it, the guest is to go on.
+			// Whatever became of it, the VM is to go on.
 			if err := contNow(t.Context(), l, op, before); err != nil {
 				t.Logf("afterwards: %v", err)
 			}
@@ -226,8 +226,8 @@ func contNow(ctx context.Context, l *lab.Lab, op operation, before *lab.Status) 
 	return err
 }
 
-// settled waits until the pair is protected or ended on purpose, and stays so
-// for a moment; nil if that never comes. An operation that ends the guest and
+// settled waits until the VM is protected or ended on purpose, and stays so
+// for a moment; nil if that never comes. An operation that ends the VM and
 // succeeded must have ended it.
 func settled(t *testing.T, l *lab.Lab, op operation, opErr error) *lab.Status {
 	t.Helper()
@@ -265,8 +265,8 @@ func settled(t *testing.T, l *lab.Lab, op operation, opErr error) *lab.Status {
 	return nil
 }
 
-// reaction is how long after a fault a node reacted to it, and how long until
-// the guest ran on, in ms; 0 for what did not happen.
+// reaction is how long after a fault a host reacted to it, and how long until
+// the VM ran on, in ms; 0 for what did not happen.
 func reaction(t *testing.T, l *lab.Lab, broken time.Time) (known, alone float64) {
 	t.Helper()
 	for _, n := range lab.Nodes {
@@ -293,7 +293,7 @@ func reaction(t *testing.T, l *lab.Lab, broken time.Time) (known, alone float64)
 	return known, alone
 }
 
-// counted asks the guest's counter, which starts at 1 when the guest does.
+// counted asks the VM's counter, which starts at 1 when the VM does.
 func counted(t *testing.T, l *lab.Lab) (n int) {
 	t.Helper()
 	out, err := l.Command(t.Context(), lab.Client, "curl", "-s", "-m", "60", "http://"+image.GuestIPv4+"/counter").CombinedOutput()

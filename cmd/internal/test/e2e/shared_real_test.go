@@ -20,7 +20,7 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
-// staticFile writes the first n bytes of the guest's static content to a file
+// staticFile writes the first n bytes of the VM's static content to a file
 // and returns its SHA-256.
 func staticFile(t *testing.T, name string, n int64) string {
 	t.Helper()

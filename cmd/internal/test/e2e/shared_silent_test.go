@@ -10,14 +10,14 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestMuteSecondary takes the device of the secondary's guest down. Its VM runs on, and checkpoints
-// complete, so that nothing fails: it only says no more what the speaker's guest says. It is found
-// out by that, and made anew.
+// TestMuteSecondary takes the secondary's network device down. Its QEMU runs on, and checkpoints
+// complete, so nothing fails: the secondary only stops sending what the primary sends. colod finds
+// it out by that, and makes a new secondary.
 func TestMuteSecondary(t *testing.T) {
 	sharing(t)
 	l := protected(t)
 	giveUpIfFailed(t, l)
-	// A node that has just booted a guest gives its copy a minute. The other node has booted none.
+	// A host that has just booted a VM gives its copy a minute. The other host has booted none.
 	booted := status(t, l)
 	if err := l.Operate(t.Context(), booted.Speaker, "migrate", booted.Pair); err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestMuteSecondary(t *testing.T) {
 	record(t, map[string]any{"longest_ms": longest})
 }
 
-// reasonOf is why the speaker gave up the record that it had before.
+// reasonOf is why the primary gave up the record that it had before.
 func reasonOf(t *testing.T, l *lab.Lab, before *lab.Status) (reason string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the past comes at once
@@ -66,7 +66,7 @@ func reasonOf(t *testing.T, l *lab.Lab, before *lab.Status) (reason string) {
 }
 
 // TestFrozenColod stops the process of colod, of either side, for longer than anybody waits for it:
-// the other node goes on alone, the record decides when it wakes up, and the pair is protected
+// the other host goes on alone, the record decides when it wakes up, and the VM is protected
 // again.
 func TestFrozenColod(t *testing.T) {
 	sharing(t)

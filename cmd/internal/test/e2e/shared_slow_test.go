@@ -8,14 +8,14 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestSlowCopy: the only copy of the guest does not answer for longer than any of colod's limits,
+// TestSlowCopy: the only copy of the VM does not answer for longer than any of colod's limits,
 // at a takeover and when it runs alone, also while colod is restarted. It goes on as it was. Where
-// both copies are lost the guest is started again.
+// both copies are lost the VM is started again.
 func TestSlowCopy(t *testing.T) {
 	sharing(t)
 	l := protected(t)
 	giveUpIfFailed(t, l)
-	const slow = 15 * time.Second // more than what leaving COLO, and the adoption of a VM, may take
+	const slow = 15 * time.Second // more than what leaving COLO, and the adoption of a QEMU, may take
 	lost := status(t, l).Speaker
 	last := other(lost)
 	count := counted(t, l)

@@ -53,7 +53,7 @@ func serveTime(t *testing.T, l *lab.Lab, port int) *atomic.Int64 {
 	return asked
 }
 
-// TestTimeService: a guest's questions to a time server cost no checkpoints, although no copy asks
+// TestTimeService: a VM's questions to a time server cost no checkpoints, although no copy asks
 // as the other. The same datagrams to another port do.
 func TestTimeService(t *testing.T) {
 	sharing(t)

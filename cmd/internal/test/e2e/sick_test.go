@@ -28,7 +28,7 @@ const (
 	sickBulk     = 32 << 20         // bytes behind the load's places, which make a copy of the disks last
 )
 
-// sickLab is a pair on disks that can get sick, under a load.
+// sickLab is a protected VM on disks that can get sick, under a load.
 type sickLab struct {
 	*lab.Lab
 	load               *rereader

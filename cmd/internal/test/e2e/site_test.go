@@ -12,7 +12,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestChangeAGuest follows "Change a VM" in docs/operations.md, from the secondary's node: a guest
+// TestChangeAGuest follows "Change a VM" in docs/operations.md, from the secondary's host: a VM
 // without disks gets one, more memory and a larger disk, survives a takeover, and is deleted with
 // its images.
 func TestChangeAGuest(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"colod/deploy/lab"
 )
 
-// TestSizes: guests of several processors and of more memory survive the loss of the speaker's
-// machine under checked load, both ways. It reports what protection costs each: divergences and
-// checkpoints a second, what a checkpoint carries and how long it stops the guest.
+// TestSizes: VMs of several processors and of more memory survive the loss of the primary's QEMU
+// under checked load, both ways. It reports what protection costs each: divergences and checkpoints
+// a second, what a checkpoint carries and how long it stops the VM.
 func TestSizes(t *testing.T) {
 	beside(t)
 	smps, memories := []int{4}, []string{"256M"}

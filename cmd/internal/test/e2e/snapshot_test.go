@@ -14,11 +14,11 @@ import (
 	"colod/deploy/lab"
 )
 
-// backInTime goes back to a snapshot after the node that took it has lost the guest: the disks are
-// those of that moment, and a program in the guest's memory counts on from there. In full it goes
-// forth and back again while both hosts lose power: when the guest is being shut down, and when it
+// backInTime goes back to a snapshot after the host that took it has lost the VM: the disks are
+// those of that moment, and a program in the VM's memory counts on from there. In full it goes
+// forth and back again while both hosts lose power: when the VM is being shut down, and when it
 // has been given its other disks. Each time it comes up by itself with one of the two states, and
-// both nodes have that.
+// both hosts have that.
 func backInTime(t *testing.T, l *lab.Lab) {
 	st := awaitRoles(t, l, "", "")
 	log := func() string { t.Helper(); return inGuest(t, l, "cat /data/log") }

@@ -12,13 +12,13 @@ import (
 	"colod/deploy/lab"
 )
 
-// awaitRoles waits until the pair is protected with the given roles; "" stands
-// for any node.
+// awaitRoles waits until the VM is protected with the given roles; "" stands
+// for any host.
 func awaitRoles(t *testing.T, l *lab.Lab, speaker, standby string) *lab.Status {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		st, err := l.Status(t.Context())
-		// The speaker's own word: the other node may have read the record first.
+		// The primary's own status: the other host may have read the record first.
 		if err == nil && st.State == "protected" && st.Node == st.Speaker && (speaker == "" || st.Speaker == speaker) && (standby == "" || st.Standby == standby) {
 			return st
 		}
@@ -28,8 +28,8 @@ func awaitRoles(t *testing.T, l *lab.Lab, speaker, standby string) *lab.Status {
 	}
 }
 
-// TestSpare has three nodes: when one is lost for good, the third takes its
-// place by itself, under the eyes of the same clients; a node that does not fit
+// TestSpare has three hosts: when one is lost for good, the third takes its
+// place by itself, under the eyes of the same clients; a host that does not fit
 // is refused with a reason.
 func TestSpare(t *testing.T) {
 	beside(t)
@@ -49,7 +49,7 @@ func TestSpare(t *testing.T) {
 	first := status(t, l)
 	spare := thirdNode(first)
 
-	// A node whose QEMU is of an older major version cannot take the guest: it is refused, and told
+	// A host whose QEMU is of an older major version cannot take the VM: it is refused, and told
 	// why.
 	mend := foreignQEMU(t, l, spare)
 	fault(t, l, lab.KillNode, first.Standby)
@@ -74,7 +74,7 @@ func TestSpare(t *testing.T) {
 	t.Logf("node %s took the place of %s %v after it fitted: %s", spare, first.Standby, time.Since(start).Round(time.Millisecond), st.Reason)
 	check("the spare taken")
 
-	// The speaker goes too: the former spare has the guest now, and the first one that comes back
+	// The primary goes too: the former spare has the VM now, and the first one that comes back
 	// protects it.
 	fault(t, l, lab.KillNode, first.Speaker)
 	awaitSpeaker(t, l, st)
@@ -84,7 +84,7 @@ func TestSpare(t *testing.T) {
 	check("a node is back")
 	fault(t, l, lab.Heal, first.Speaker)
 
-	// With all three there, the loss of the secondary's node costs no wait for its return.
+	// With all three there, the loss of the secondary's host costs no wait for its return.
 	awaitPeers(t, l, first.Speaker)
 	start = time.Now()
 	fault(t, l, lab.KillNode, st.Standby)
@@ -95,7 +95,7 @@ func TestSpare(t *testing.T) {
 	finished(t, s)
 }
 
-// thirdNode is the node that has no role.
+// thirdNode is the host that has no role.
 func thirdNode(st *lab.Status) string {
 	for _, n := range []string{lab.NodeA, lab.NodeB, lab.NodeC} {
 		if n != st.Speaker && n != st.Standby {
@@ -105,7 +105,7 @@ func thirdNode(st *lab.Status) string {
 	return ""
 }
 
-// foreignQEMU lets a node's QEMU say that it is of version 6.1, and returns
+// foreignQEMU lets a host's QEMU say that it is of version 6.1, and returns
 // what lets it speak the truth again.
 func foreignQEMU(t *testing.T, l *lab.Lab, node string) (mend func()) {
 	t.Helper()
@@ -129,8 +129,8 @@ func foreignQEMU(t *testing.T, l *lab.Lab, node string) (mend func()) {
 	return func() { write(original) }
 }
 
-// awaitPeers waits until a node that was started again stands by for the pair, and the speaker
-// knows.
+// awaitPeers waits until a host that was started again is ready for a copy of the VM, and the
+// primary knows.
 func awaitPeers(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {

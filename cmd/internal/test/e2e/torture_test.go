@@ -14,12 +14,12 @@ import (
 // been found. COLOD_SEED and 'colod lab torture' try others.
 const tortureSeed = 3
 
-// TestTorture makes random faults under random load, on two nodes with two paths
+// TestTorture makes random faults under random load, on two hosts with two paths
 // and three members of etcd, in lock-step and in epochs. In the long run it lasts an hour and a
 // quarter and begins with the seed of the run.
 func TestTorture(t *testing.T) {
 	needLab(t)
-	timed(t) // alone: its guest is always busy, and its clients wait for a minute at most
+	timed(t) // the test runs alone: its VM is always busy, and its clients wait for a minute at most
 	for _, c := range []struct {
 		mode        string
 		bound       time.Duration
@@ -43,7 +43,7 @@ func TestTorture(t *testing.T) {
 }
 
 // TestTortureRareSteps makes three steps of the same schedule that the short run does not reach. In
-// the second one the primary is cut off while the arbiter is away, for long enough to be given up,
+// the second one the primary is cut off while the witness is away, for long enough to be given up,
 // and a second fault follows.
 func TestTortureRareSteps(t *testing.T) {
 	needLab(t)

@@ -16,7 +16,7 @@ import (
 	"colod/internal/test/transcript"
 )
 
-// otherNode swaps the names of the two nodes.
+// otherNode swaps the names of the two hosts.
 func otherNode(s string) string { return map[string]string{"a": "b", "b": "a"}[s] }
 
 var nodeName = regexp.MustCompile(`\b[ab]\b`)
@@ -24,8 +24,8 @@ var nodeName = regexp.MustCompile(`\b[ab]\b`)
 // lowOnSpace is what a host's verdict adds if the disk of this machine is nearly full.
 const lowOnSpace = ", low on space"
 
-// TestTranscripts runs the transcripts of all pages that need a protected guest. The
-// pages name it web1 and its primary's node a; names are put in accordingly.
+// TestTranscripts runs the transcripts of all pages that need a protected VM. The
+// pages name it web1 and its primary's host a; names are put in accordingly.
 //
 // It has a lab of its own, because a verdict remembers the faults of other tests for minutes.
 func TestTranscripts(t *testing.T) {
@@ -40,7 +40,7 @@ func TestTranscripts(t *testing.T) {
 	l := up(t, "pages", lab.Options{Arbiter: "etcd", Members: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	// The pages show a guest that is used: a recording of an idle one may have a single frame, or
+	// The pages show a VM that is used: a recording of an idle one may have a single frame, or
 	// none.
 	begin(t, l, working, ordinary()...)
 	st, err := l.Status(ctx)

@@ -49,7 +49,7 @@ func buildRelease(t *testing.T, revision, to string) {
 	run(source, "go", "build", "-trimpath", "-ldflags", "-s -w -X main.version="+revision, "-o", to, "./cmd/colod")
 }
 
-// install puts a colod in the place of a node's present one, as a package does.
+// install puts a colod in the place of a host's present one, as a package does.
 func install(t *testing.T, from, to string) {
 	t.Helper()
 	in, err := os.Open(from)
@@ -72,8 +72,8 @@ func install(t *testing.T, from, to string) {
 	}
 }
 
-// TestUpgrade brings a pair from the base release to this version, one host after the other.
-// Between the steps each of the two is primary of the other one, and loses its VM.
+// TestUpgrade brings a VM from the base release to this version, one host after the other. Between
+// the steps each of the two hosts is primary with the other one as secondary, and loses its QEMU.
 func TestUpgrade(t *testing.T) {
 	beside(t)
 	base := chooseBase()

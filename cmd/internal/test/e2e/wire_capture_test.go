@@ -15,11 +15,11 @@ import (
 	"colod/deploy/lab"
 )
 
-// preamblesOnly is a filter of tcpdump's for segments that begin as a connection between nodes does
+// preamblesOnly is a filter of tcpdump's for segments that begin as a connection between hosts does
 // ("COLO").
 const preamblesOnly = "tcp dst port 7420 and tcp[((tcp[12] & 0xf0) >> 2):4] = 0x434f4c4f"
 
-// capture is tcpdump at work on a node.
+// capture is tcpdump at work on a host.
 type capture struct {
 	t    *testing.T
 	file string
@@ -27,7 +27,7 @@ type capture struct {
 	said bytes.Buffer
 }
 
-// captureAt begins to record what passes a node's interfaces; it returns when tcpdump listens.
+// captureAt begins to record what passes a host's interfaces; it returns when tcpdump listens.
 func captureAt(t *testing.T, l *lab.Lab, node, filter string) *capture {
 	t.Helper()
 	c := &capture{t: t, file: filepath.Join(t.TempDir(), "wire.pcap")}
@@ -101,7 +101,7 @@ func (c *capture) ports(class peer.Class) (all []uint16) {
 	return all
 }
 
-// breakConnections ends a node's TCP connections from the given ports of its own, as a middlebox
+// breakConnections ends a host's TCP connections from the given ports of its own, as a middlebox
 // does that forgets them: both ends get a reset. It returns how many there were.
 func breakConnections(t *testing.T, l *lab.Lab, node string, ports []uint16) int {
 	t.Helper()

@@ -20,16 +20,16 @@ import (
 // learn.
 const unknownToStandIn = "the stand-in does not know this"
 
-// blockLayer stands in for that of QEMU. It knows nodes by colod's names, and does not follow their
-// graph. Copies and replicated writes are real: they pass colod's streams into the other host's
-// images.
+// blockLayer stands in for the block layer of QEMU. It knows block nodes by colod's names, and does
+// not follow their graph. Copies and replicated writes are real: they pass colod's streams into the
+// other host's images.
 type blockLayer struct {
 	mu      sync.Mutex
 	images  []image
 	nodes   map[string]*node
 	jobs    map[string]*job
 	exports map[string]*nodeExport // by ID
-	drives  map[string]any         // the node of each device
+	drives  map[string]any         // the block node of each device
 	server  net.Listener
 	clients []net.Conn
 }
@@ -217,7 +217,7 @@ func (b *blockLayer) openNode(a arguments) (err error) {
 		return errors.New("duplicate nodes with the name " + a.NodeName)
 	}
 	n := b.addNode(a.NodeName)
-	if child := (arguments{}); len(a.Children) > 0 && json.Unmarshal(a.Children[0], &child) == nil { // a quorum around a new node
+	if child := (arguments{}); len(a.Children) > 0 && json.Unmarshal(a.Children[0], &child) == nil { // a quorum around a new block node
 		a.Driver, a.Server, a.Export = child.Driver, child.Server, child.Export
 	}
 	if a.Driver == "nbd" {
@@ -247,7 +247,7 @@ func (b *blockLayer) changeBitmap(verb string, n *node, a arguments) error {
 	case verb == "disable":
 		m.disabled = true
 	}
-	for _, text := range a.Bitmaps { // of a merge: each is a name, or a node and a name
+	for _, text := range a.Bitmaps { // of a merge: each is a name, or a block node and a name
 		from := arguments{Node: a.Node}
 		if json.Unmarshal(text, &from.Name) != nil && json.Unmarshal(text, &from) != nil || b.nodes[from.Node] == nil || b.nodes[from.Node].bitmaps[from.Name] == nil {
 			return errAbsent
@@ -290,7 +290,7 @@ func (b *blockLayer) stopServer() {
 	clear(b.exports)
 }
 
-// nodeExport is a node on the NBD server.
+// nodeExport is a block node on the NBD server.
 type nodeExport struct {
 	ID      string `json:"id"`
 	layer   *blockLayer

@@ -14,6 +14,8 @@ import (
 	"colod/internal/test/must"
 )
 
+// This file has the steps that back up, restore and damage a machine's files.
+
 const firstImage = "disk.raw"
 
 // tree is the files of a directory, by their relative paths.

@@ -13,6 +13,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file keeps track of the markers that the VM has confirmed, and judges whether a story has
+// lost one.
+
 // A marker is its prefix, its number and the number of its disk. No write replaces an earlier
 // marker, so all of them are owed: after a start from an old image, the newest one alone would
 // prove nothing.

@@ -19,8 +19,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// vm stands in for QEMU. It adds disks to the VM of platformtest, and COLO with a VM in another
-// process.
+// vm stands in for QEMU. It adds disks to the stand-in of platformtest, and COLO with a stand-in in
+// another process.
 type vm struct {
 	*platformtest.VM
 	blockLayer
