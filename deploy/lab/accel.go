@@ -57,9 +57,9 @@ func chooseAccel(ctx context.Context, asked, qemu string, img *image.Image, prog
 	return accelVerdict{Accel: asked, Why: "asked for"}, nil
 }
 
-// detectAccel finds out whether guests can run under KVM here, by letting one
-// print its first line: a /dev/kvm that opens says little, since on a host that is
-// itself a guest Linux may never get started by it.
+// detectAccel finds out whether VMs can run under KVM here, by letting a VM print its first line: a
+// /dev/kvm that opens says little, since on a host that is itself a VM, KVM may never get Linux
+// started.
 func detectAccel(ctx context.Context, qemu string, img *image.Image, progress func(string)) (accelVerdict, error) {
 	boot, _ := procstat.Boot()
 	v := accelVerdict{Boot: boot, Accel: "tcg"}

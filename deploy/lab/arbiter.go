@@ -19,7 +19,7 @@ func (l *Lab) arbiterConfig() etcd.Config {
 	return c
 }
 
-// endpoints are where the nodes reach etcd; none with the file arbiter.
+// endpoints are where the hosts reach etcd; none with the file witness.
 func (l *Lab) endpoints() []string {
 	var all []string
 	for _, m := range l.Members() {
@@ -28,8 +28,8 @@ func (l *Lab) endpoints() []string {
 	return all
 }
 
-// createArbiter starts etcd, if the lab has one. It lets in whom the lab's
-// authority knows, so each node uses its own certificate.
+// createArbiter starts etcd, if the lab has one. etcd admits every client that the lab's authority
+// knows, so each host uses its own certificate.
 func (l *Lab) createArbiter(ctx context.Context, authority *certs.Authority) error {
 	if len(l.Members()) == 0 {
 		return nil

@@ -10,10 +10,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// patience is how long a pair may take to a state, the time in which disks are copied aside.
+// patience is how long a VM may take to reach a state, apart from the time in which disks are
+// copied.
 const patience = 3 * time.Minute
 
-// AwaitState returns once the pair is in the given state, and tells of the states on the way and of
+// AwaitState returns once the VM is in the given state, and tells of the states on the way and of
 // long copies.
 func (l *Lab) AwaitState(ctx context.Context, want string) error {
 	return l.awaitState(ctx, want, l.progress)
@@ -39,11 +40,11 @@ func (l *Lab) awaitState(ctx context.Context, want string, progress func(string)
 		if time.Now().After(end) || ctx.Err() != nil {
 			return fmt.Errorf("wait for state %s: it is %s", want, orNone(last))
 		}
-		_ = bounded.Sleep(ctx, min(50*time.Millisecond+time.Since(start)/20, 250*time.Millisecond)) // asking costs the nodes, too
+		_ = bounded.Sleep(ctx, min(50*time.Millisecond+time.Since(start)/20, 250*time.Millisecond)) // asking costs the hosts, too
 	}
 }
 
-// diskCopy follows the copies of a pair's disks.
+// diskCopy follows the copies of a VM's disks.
 type diskCopy struct {
 	at   api.DiskCopy
 	told time.Time

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// tscParameter tells an emulated guest the frequency of its time stamp counter,
+// tscParameter tells an emulated VM the frequency of its time stamp counter,
 // as a kernel parameter; "" if it is not known.
 //
-// QEMU without KVM hands the host's counter to the guest, whose kernel measures
-// it at boot against a timer. On a loaded host the guest's processor stands still
-// meanwhile, the result is wrong by any factor, and the guest's clock runs that
+// QEMU without KVM hands the host's counter to the VM, whose kernel measures
+// it at boot against a timer. On a loaded host the VM's processor stands still
+// meanwhile, the result is wrong by any factor, and the VM's clock runs that
 // much too fast or slow for good: its timers then end connections on their own.
 func tscParameter(cpuinfo string) string {
 	for line := range strings.Lines(cpuinfo) {

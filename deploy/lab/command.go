@@ -53,7 +53,7 @@ func guestCommand() *cobra.Command {
 	}
 }
 
-// guestInfo is what a client has to know of the guest.
+// guestInfo is what a client has to know of the VM.
 type guestInfo struct {
 	IPv4     string          `json:"ipv4"`
 	IPv6     string          `json:"ipv6"`

@@ -9,7 +9,7 @@ import (
 	"colod/deploy/lab/line"
 )
 
-// DelayedWire delays the frames between the nodes a and b, on a line in this process.
+// DelayedWire delays the frames between the hosts a and b, on a line in this process.
 type DelayedWire struct {
 	lab  *Lab
 	line *line.Line
@@ -17,7 +17,7 @@ type DelayedWire struct {
 
 var wireSplice = splice{name: "delay", network: replNet, host: NodeB}
 
-// DelayWire puts a DelayedWire between node b and the nodes' network. The caller closes it.
+// DelayWire puts a DelayedWire between host b and the hosts' network. The caller closes it.
 func (l *Lab) DelayWire(ctx context.Context) (*DelayedWire, error) {
 	w := &DelayedWire{lab: l}
 	err := l.In(sw, func() (err error) {
@@ -36,7 +36,7 @@ func (l *Lab) DelayWire(ctx context.Context) (*DelayedWire, error) {
 // SetRoundTrip sets the time that the wire adds to a round trip.
 func (w *DelayedWire) SetRoundTrip(d time.Duration) { w.line.Set(line.Settings{RTT: d}) }
 
-// Close joins node b directly again.
+// Close joins host b directly again.
 func (w *DelayedWire) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

@@ -55,7 +55,7 @@ type Summary struct {
 	Corrupt     int64           `json:"bytes_corrupt"`
 	GapMS       float64         `json:"gap_ms"` // longest wait of a client from the kill to the next thing it heard
 	PauseMS     float64         `json:"longest_pause_ms"`
-	TakeoverMS  float64         `json:"takeover_ms"` // from the kill to the other node speaking
+	TakeoverMS  float64         `json:"takeover_ms"` // from the kill until the other host is the primary
 	Checkpoints api.Checkpoints `json:"checkpoints"`
 	Divergences api.Divergences `json:"divergences"`
 	Speaker     string          `json:"speaker"`
@@ -262,7 +262,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 	return d.summarise(last)
 }
 
-// awaitTakeover returns once the other node speaks alone or is protected again.
+// awaitTakeover returns once the other host runs the VM unprotected, or the VM is protected again.
 func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error) {
 	deadline := time.Now().Add(2 * time.Minute)
 	for {

@@ -11,22 +11,22 @@ import (
 	"colod/coordinator/config"
 )
 
-// Disk is a further disk of the guest, which nothing in it uses by itself: /dev/vdb and so on.
+// Disk is a further disk of the VM, which nothing in it uses by itself: /dev/vdb and so on.
 type Disk struct {
 	Size string `json:"size"` // such as "64M"
 	Kind string `json:"kind"` // "replicated" or "shared"
-	// Image is the path of a shared disk, which must exist. Each node has that of a replicated one
-	// in its own directory, where it is made.
+	// Image is the path of a shared disk, which must exist. Each host has the image of a replicated
+	// disk in its own directory, where it is made.
 	Image string `json:"image,omitempty"`
 	// Unformatted leaves a replicated disk without a file system, so that it may have any size.
-	// Only such a disk can have the next two fields. A native guest gets it too, and so does node b
+	// Only such a disk can have the next two fields. A native VM gets it too, and so does host b
 	// of a bare lab.
 	Unformatted bool   `json:"unformatted,omitempty"`
 	Format      string `json:"format,omitempty"` // "raw" or "qcow2"; "raw"
 	From        string `json:"from,omitempty"`   // a raw image of the same size with its content; "": zeros
 }
 
-// DiskImage is the path of the guest's first disk on a node.
+// DiskImage is the path of the VM's first disk on a host.
 func (l *Lab) DiskImage(node string) string {
 	if path := l.state.Images[node]; path != "" {
 		return path
@@ -40,14 +40,14 @@ func (l *Lab) DiskImage(node string) string {
 	return filepath.Join(l.layers(node), "disk.qcow2")
 }
 
-// MoreImage is the path of a further disk, the first of which is 0, on a node.
+// MoreImage is the path of a further disk, the first of which is 0, on a host.
 func (l *Lab) MoreImage(node string, i int) string {
 	return filepath.Join(l.storageDir(node), fmt.Sprintf("more%d.%s", i, l.state.MoreDisks[i].format()))
 }
 
 func (d Disk) format() string { return cmp.Or(d.Format, "raw") }
 
-// UnformattedDisks are those of the further disks, with their images on a node.
+// UnformattedDisks are the further disks without a file system, with their images on a host.
 func (l *Lab) UnformattedDisks(node string) (all []Disk) {
 	for i, d := range l.state.MoreDisks {
 		if d.Unformatted {
@@ -58,13 +58,13 @@ func (l *Lab) UnformattedDisks(node string) (all []Disk) {
 	return all
 }
 
-// diskConfig is one disk in a node's configuration file.
+// diskConfig is one disk in a host's configuration file.
 type diskConfig struct {
 	Path, Format, Size, Kind string
 	unformatted              bool
 }
 
-// disks are those of the guest as a node's configuration has them.
+// disks are the VM's disks as a host's configuration has them.
 func (l *Lab) disks(node string) (all []diskConfig) {
 	if o := l.state.Own; o != nil {
 		all = append(all, diskConfig{l.DiskImage(node), "qcow2", fmt.Sprintf("%dK", o.Size>>10), "replicated", false})
@@ -82,7 +82,7 @@ func (l *Lab) disks(node string) (all []diskConfig) {
 	return all
 }
 
-// ResizeDisks writes other sizes of the first disks into a node's configuration file; its daemon
+// ResizeDisks writes other sizes of the first disks into a host's configuration file; its daemon
 // reads them when it starts.
 func (l *Lab) ResizeDisks(node string, sizes ...string) error {
 	for i, size := range sizes {
@@ -98,7 +98,7 @@ func (l *Lab) ResizeDisks(node string, sizes ...string) error {
 	return l.save()
 }
 
-// ResizeGuest writes another size of the guest's memory into the configuration file of one node;
+// ResizeGuest writes another size of the VM's memory into the configuration file of one host;
 // its daemon reads it when it starts.
 func (l *Lab) ResizeGuest(node, memory string) error {
 	all := l.state.Memory
@@ -110,8 +110,8 @@ func (l *Lab) ResizeGuest(node, memory string) error {
 	return nil
 }
 
-// makeDisks makes the images of node a, with empty file systems. colod makes those of the other
-// nodes.
+// makeDisks makes the images of host a, with empty file systems. colod makes those of the other
+// hosts.
 func (l *Lab) makeDisks(ctx context.Context) error {
 	for _, d := range append(l.disks(NodeA), listMoreDisks(l, NodeA)...) {
 		if d.Kind != "replicated" || d.Format != "raw" || d.unformatted {

@@ -44,21 +44,21 @@ const (
 var FaultKinds = []string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, ThawVM, MuteVM, UnmuteVM, FreezeColod, ThawColod,
 	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, SlowDisk, HangDisk, FillDisk, FailDisk, StarveVM, Heal}
 
-// AllPaths as Fault.Path means every path between the nodes.
+// AllPaths as Fault.Path means every path between the hosts.
 const AllPaths = -1
 
 // Fault is one thing to break or to mend.
 type Fault struct {
 	Kind string
-	// Node that it hits. Empty means the speaker's; for heal, the thaws and unmute-vm every node;
-	// for partition none in particular.
+	// Node is the name of the host that the fault hits. Empty means the primary's host; for heal,
+	// the thaws and unmute-vm every host; for partition none in particular.
 	Node string
 	// From and To of a partition: nothing from one reaches the other; To empty means every other
-	// node.
+	// host.
 	From, To string
 	// Path of cut-path and blip: its number, or AllPaths.
 	Path int
-	// Member of the arbiter, m1 to m3; empty means all.
+	// Member of the witness, m1 to m3; empty means all.
 	Member string
 	// For is how long a blip lasts; 1 s if it is 0.
 	For time.Duration
@@ -169,7 +169,7 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	case CutPath:
 		return l.cutPath(ctx, f.Path, true)
 	case CutLAN:
-		// The node sees it, as with a cable that is pulled.
+		// The host sees it, as with a cable that is pulled.
 		return fmt.Sprintf("pulled host %s's cable to the clients", f.Node), ip(ctx, "-n", l.ns(sw), "link", "set", lanNet.port(f.Node), "down")
 	case CutArbiter:
 		return l.cutArbiter(ctx, f.Node, f.Member)
@@ -199,10 +199,10 @@ func (l *Lab) signalVM(node string, sig syscall.Signal, did string) (string, err
 	return fmt.Sprintf("%s QEMU (process %d) of host %s", did, pid, node), nil
 }
 
-// guestTap is the tap of the guest on each node.
+// guestTap is the tap of the VM on each host.
 const guestTap = "vm0"
 
-// setTap makes the guest's tap carry frames, or none: the VM runs on, is copied to and takes
+// setTap makes the VM's tap carry frames, or none: QEMU runs on, is copied to and takes
 // checkpoints.
 func (l *Lab) setTap(ctx context.Context, node string, up bool) error {
 	state := "down"
@@ -232,7 +232,7 @@ func sendSignal(pid int, sig syscall.Signal) error {
 	return syscall.Kill(pid, sig)
 }
 
-// thaw lets what was frozen go on, on one node or on all.
+// thaw lets what was frozen go on, on one host or on all.
 func (l *Lab) thaw(node, what string, find func(node string) (int, error)) (string, error) {
 	var said []string
 	for _, n := range l.Nodes() {
@@ -288,7 +288,7 @@ func (l *Lab) endNode(ctx context.Context, node string, silent func() error) err
 		if slices.Contains(keep, name) {
 			continue
 		}
-		// The other end of a pair may be gone with the first.
+		// The other end of a veth pair may be gone with the first.
 		if err := ip(ctx, "-n", l.ns(node), "link", "del", name); err != nil && !strings.Contains(err.Error(), "Cannot find device") {
 			return err
 		}
@@ -299,8 +299,8 @@ func (l *Lab) endNode(ctx context.Context, node string, silent func() error) err
 	return nil
 }
 
-// partition lets nothing of one node reach another on any path between them;
-// without names no node reaches any other. Clients and the arbiter are reached
+// partition lets nothing of one host reach another on any path between them;
+// without names no host reaches any other. Clients and the witness are reached
 // as before.
 func (l *Lab) partition(ctx context.Context, from, to string) (string, error) {
 	for _, n := range l.paths() {
@@ -326,7 +326,7 @@ func (l *Lab) partition(ctx context.Context, from, to string) (string, error) {
 	return fmt.Sprintf("nothing from host %s reaches host %s", from, to), nil
 }
 
-// isolate cuts all wires of a node.
+// isolate cuts all wires of a host.
 func (l *Lab) isolate(ctx context.Context, node string) (string, error) {
 	return "cut all wires of host " + node, l.cutAll(ctx, node)
 }
@@ -365,8 +365,8 @@ func (l *Lab) blip(ctx context.Context, path int, long time.Duration) (string, e
 	return fmt.Sprintf("%s for %s", said, long), err
 }
 
-// cutArbiter cuts wires to the arbiter: a member's, a node's, or with neither
-// those of all nodes.
+// cutArbiter cuts wires to the witness: a member's, a host's, or with neither
+// those of all hosts.
 func (l *Lab) cutArbiter(ctx context.Context, node, member string) (string, error) {
 	hosts := l.Nodes()
 	if node != "" {
@@ -383,7 +383,7 @@ func (l *Lab) cutArbiter(ctx context.Context, node, member string) (string, erro
 	return "cut the wires to the witness of " + strings.Join(hosts, ", "), nil
 }
 
-// Rejoin mends the wires of a node.
+// Rejoin mends the wires of a host.
 func (l *Lab) Rejoin(ctx context.Context, node string) error {
 	for _, n := range l.nodeNetworks() {
 		if err := l.setWire(ctx, n, node, true); err != nil {
@@ -407,7 +407,7 @@ func (l *Lab) Rejoin(ctx context.Context, node string) error {
 const healedWires = "repaired the wires"
 
 // heal mends the wires and sick parts, thaws what is frozen and starts what is not running,
-// the arbiter's members too. The daemons rebuild the protection by themselves.
+// the witness's members too. The daemons rebuild the protection by themselves.
 func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 	said := []string{healedWires}
 	for _, m := range l.Members() {

@@ -17,10 +17,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
-// DiskFile is the file that Options.DiskFile puts on the guest's disk.
+// DiskFile is the file that Options.DiskFile puts on the VM's disk.
 var DiskFile = client.File{Place: guest.OnDisk, Number: 1}
 
-// DialGuest connects from the client host to a TCP port of the guest.
+// DialGuest connects from the client host to a TCP port of the VM.
 func (l *Lab) DialGuest(ctx context.Context, port int) (c net.Conn, err error) {
 	err = l.In(Client, func() error {
 		// Without keep-alive probes, which would be traffic that no caller has asked for.
@@ -31,11 +31,11 @@ func (l *Lab) DialGuest(ctx context.Context, port int) (c net.Conn, err error) {
 	return c, err
 }
 
-// Files is a client of the guest's large files.
+// Files is a client of the VM's large files.
 func (l *Lab) Files() client.Files { return client.Files{Dial: l.DialGuest} }
 
-// addDiskFile writes DiskFile into the file system of node a's image, before the guest boots. That
-// is much faster than an emulated guest, and leaves the guest's memory untouched.
+// addDiskFile writes DiskFile into the file system of host a's image, before the VM boots. That
+// is much faster than an emulated VM, and leaves the VM's memory untouched.
 func (l *Lab) addDiskFile(ctx context.Context) error {
 	if l.state.DiskFile == "" {
 		return nil

@@ -29,7 +29,7 @@ const (
 )
 
 // keepCommand is the hidden "colod lab keep": it stands in for systemd on a
-// lab's node. It runs the daemon, starts it again when it fails, ends one that
+// lab's host. It runs the daemon, starts it again when it fails, ends one that
 // gives no sign of life, restarts it in order on SIGHUP, and starts one that is
 // not running on SIGUSR1.
 func keepCommand() *cobra.Command {

@@ -1,7 +1,6 @@
-// Package lab makes hosts, guests, clients and faults on one Linux machine:
-// network namespaces as hosts, real QEMU virtual machines with a real guest, one
-// real colod daemon per node, and real clients. The demo, the end-to-end tests
-// and the benchmarks stand on it.
+// Package lab makes hosts, VMs, clients and faults on one Linux machine: network namespaces as
+// hosts, real QEMU processes with a real operating system inside, one real colod daemon per host,
+// and real clients. The demo, the end-to-end tests and the benchmarks stand on it.
 //
 // Everything a lab makes is named after it and found again by that name, so
 // Down clears up whatever an earlier process of the lab left, however it ended.
@@ -47,33 +46,33 @@ const DefaultName = "lab"
 type Options struct {
 	Name   string `json:"Name"`   // letters, digits and -, at most 15; DefaultName
 	Mode   string `json:"Mode"`   // mode of protection; "lockstep"
-	Native bool   `json:"Native"` // one unprotected guest instead of a pair
-	Bare   bool   `json:"Bare"`   // the hosts only, without guest and daemons
+	Native bool   `json:"Native"` // one unprotected VM instead of a protected one
+	Bare   bool   `json:"Bare"`   // the hosts only, without VM and daemons
 	VMs    int    `json:"VMs"`    // of the same kind, see ListGuests; 1
-	SMP    int    `json:"SMP"`    // processors of the guest; 1
-	Memory string `json:"Memory"` // memory of the guest, as QEMU takes it; "256M"
-	Cards  int    `json:"Cards"`  // network cards of the guest; 1
+	SMP    int    `json:"SMP"`    // processors of the VM; 1
+	Memory string `json:"Memory"` // memory of the VM, as QEMU takes it; "256M"
+	Cards  int    `json:"Cards"`  // network cards of the VM; 1
 	Disk   string `json:"Disk"`   // size of a replicated disk with an ext4 file system for redis' data, such as "64M"; "": none
-	// Images are the paths of the disk on the nodes that do not have it in their own directory of
+	// Images are the paths of the disk on the hosts that do not have it in their own directory of
 	// the lab.
 	Images    map[string]string `json:"Images"`
 	MoreDisks []Disk            `json:"MoreDisks"`
-	CDROMs    []string          `json:"CDROMs"`    // images of CDs; all nodes have the same files
-	Own       *Own              `json:"Own"`       // an ordinary VM of the user's instead of the lab's guest
-	Agent     bool              `json:"Agent"`     // the guest has the QEMU guest agent
+	CDROMs    []string          `json:"CDROMs"`    // images of CDs; all hosts have the same files
+	Own       *Own              `json:"Own"`       // an ordinary VM of the user's instead of the lab's VM
+	Agent     bool              `json:"Agent"`     // the VM has the QEMU guest agent
 	LateAgent bool              `json:"LateAgent"` // after each boot, the driver of the agent's port is loaded only when a client posts to /agent
-	Screen    bool              `json:"Screen"`    // the guest has a screen and a keyboard
-	Crashes   bool              `json:"Crashes"`   // the guest is rebooted when it crashes
-	Changing  int               `json:"Changing"`  // MiB of memory that the guest checks and changes all the time, and as much in which the copies differ; 0
-	Machine   string            `json:"Machine"`   // type of the guest's machine, such as "q35"; "": colod's default
-	QEMU      string            `json:"QEMU"`      // program that runs the guests, a name or a path; "qemu-system-x86_64"
+	Screen    bool              `json:"Screen"`    // the VM has a screen and a keyboard
+	Crashes   bool              `json:"Crashes"`   // the VM is rebooted when it crashes
+	Changing  int               `json:"Changing"`  // MiB of memory that the VM checks and changes all the time, and as much in which the copies differ; 0
+	Machine   string            `json:"Machine"`   // type of the VM's machine, such as "q35"; "": colod's default
+	QEMU      string            `json:"QEMU"`      // program that runs the VMs, a name or a path; "qemu-system-x86_64"
 	Accel     string            `json:"Accel"`     // "kvm", "tcg", or "auto": that of COLOD_ACCEL, or the first that works; "auto"
-	CPU       string            `json:"CPU"`       // model of the guest's processor, as QEMU names it; "": what suits the accelerator
-	Program   string            `json:"Program"`   // the colod binary for nodes and guest; this process's own
-	// Releases are the colod binaries of nodes that run another release, by node.
+	CPU       string            `json:"CPU"`       // model of the VM's processor, as QEMU names it; "": what suits the accelerator
+	Program   string            `json:"Program"`   // the colod binary for hosts and VM; this process's own
+	// Releases are the colod binaries of hosts that run another release, by host.
 	Releases map[string]string `json:"Releases"`
 	LogLevel string            `json:"LogLevel"` // of the daemons; "info"
-	// Encryption of the state stream between the nodes, "tls" or "plain". The
+	// Encryption of the state stream between the hosts, "tls" or "plain". The
 	// lab's wire never leaves the machine; "plain".
 	Encryption string `json:"Encryption"`
 	// Differences is the memory for state.differences, such as "64M"; "": colod's default.
@@ -82,14 +81,14 @@ type Options struct {
 	// defaults.
 	Interval     time.Duration `json:"Interval"`
 	LatencyBound time.Duration `json:"LatencyBound"`
-	// Checkpoint is the pair's setting of that name, such as "{idle_interval: 1s}"; "": colod's
+	// Checkpoint is the VM's setting of that name, such as "{idle_interval: 1s}"; "": colod's
 	// defaults.
 	Checkpoint string `json:"Checkpoint"`
-	// Nodes is 2, or 3: then node c is a spare of the pair.
+	// Nodes is 2, or 3: then host c is a spare of the VM.
 	Nodes int `json:"Nodes"`
-	// Registered leaves node c out of the pair's list: only the registry in etcd knows of it.
+	// Registered leaves host c out of the VM's list: only the registry in etcd knows of it.
 	Registered bool `json:"Registered"`
-	// Paths between the nodes: 1, or 2 with a second wire for heartbeats.
+	// Paths between the hosts: 1, or 2 with a second wire for heartbeats.
 	Paths int `json:"Paths"`
 	// Arbiter is "file", a directory, or "etcd"; Members of etcd are 1 or 3.
 	Arbiter string `json:"Arbiter"`
@@ -101,25 +100,25 @@ type Options struct {
 	// Hold is the lower bound of the hold budget: with a long one differences are
 	// found before the slower copy's silence. 0: as usual.
 	Hold time.Duration `json:"Hold"`
-	// FileSystems, "ext4" or "xfs", are given to the nodes in turn, for their images and their
+	// FileSystems, "ext4" or "xfs", are given to the hosts in turn, for their images and their
 	// state_dir. The fault CutPower needs them.
 	FileSystems []string `json:"FileSystems"`
-	// Frail gives each node one disk for its images and one for its state_dir instead, which can
+	// Frail gives each host one disk for its images and one for its state_dir instead, which can
 	// get sick.
 	Frail bool `json:"Frail"`
 	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
-	// and disks, etcd, and the default hold budget for an emulated guest too.
+	// and disks, etcd, and the default comparison timeout for an emulated VM too.
 	Defaults bool `json:"Defaults"`
-	// Unaided leaves out what helps tests to count checkpoints: the long hold budget of an emulated
-	// guest, and the settings that keep the lab's guest from sending anything unasked.
+	// Unaided leaves out what helps tests to count checkpoints: the long comparison timeout of an
+	// emulated VM, and the settings that keep the lab's VM from sending anything unasked.
 	Unaided bool `json:"Unaided"`
-	// Wire is the rate of the wire between the nodes a and b, as tc has it: "1gbit"; "": no limit.
+	// Wire is the rate of the wire between the hosts a and b, as tc has it: "1gbit"; "": no limit.
 	Wire string `json:"Wire"`
 	// Line puts the client behind a line with these settings, as [line.Parse] reads them; "": none.
 	Line string `json:"Line"`
-	// Router makes the guest route between the client and the host Inside, behind its second card.
+	// Router makes the VM route between the client and the host Inside, behind its second card.
 	Router bool `json:"Router"`
-	// DiskFile is the size of a file on Disk for the guest to read, such as "400M"; "": none.
+	// DiskFile is the size of a file on Disk for the VM to read, such as "400M"; "": none.
 	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
 	DiskFile  string `json:"DiskFile"`
 	DiskFiles int    `json:"DiskFiles"`
@@ -138,7 +137,7 @@ type Lab struct {
 
 // state is what is kept of a lab in its directory.
 type state struct {
-	Options             // with the accelerator that was found, and without members of etcd where the arbiter is a directory
+	Options             // with the accelerator that was found, and without members of etcd where the witness is a directory
 	PID        int      `json:"pid"` // of the process that brings it up
 	Boot       string   `json:"boot"`
 	Tolerances []string `json:"tolerances,omitempty"` // as SetTolerances has them
@@ -191,15 +190,15 @@ func imagesInUse(dir string) []string {
 	return used
 }
 
-// Dir is the lab's directory: configuration, logs and consoles of its nodes.
+// Dir is the lab's directory: configuration, logs and consoles of its hosts.
 func (l *Lab) Dir() string { return l.dir }
 
-// SSHKey and the following are the files that clients of the guest need.
+// SSHKey and the following are the files that clients of the VM need.
 func (l *Lab) SSHKey() string     { return l.state.SSHKey }
 func (l *Lab) KnownHosts() string { return l.state.Known }
 func (l *Lab) CACert() string     { return l.state.CACert }
 
-// Boot returns what QEMU needs to start the lab's guest.
+// Boot returns what QEMU needs to start the lab's VM.
 func (l *Lab) Boot() (kernel, initrd, cmdline string) {
 	return l.state.Kernel, l.state.Initrd, l.state.Append
 }
@@ -211,7 +210,7 @@ func (l *Lab) Shim() string { return l.state.Shim }
 // open sockets and start programs.
 func (l *Lab) In(host string, fn func() error) error { return inNetns(l.ns(host), fn) }
 
-// Accel is the accelerator that the guests run under, and why.
+// Accel is the accelerator that the VMs run under, and why.
 func (l *Lab) Accel() (accel, why string) { return l.state.Accel, l.state.Why }
 
 func (l *Lab) save() error {
@@ -248,7 +247,7 @@ func Open(name string) (*Lab, error) {
 	return l, nil
 }
 
-// Up makes a lab and waits until its guest serves and, unless it is native, is
+// Up makes a lab and waits until its VM serves and, unless it is native, is
 // protected. When it fails, nothing is left.
 func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	l, err := newLab(opt.Name, opt.Progress)
@@ -500,7 +499,7 @@ func (l *Lab) explain(err error) error {
 	return err
 }
 
-// Logs returns the last lines of each log of the lab's nodes.
+// Logs returns the last lines of each log of the lab's hosts.
 func (l *Lab) Logs(lines int) string {
 	var b strings.Builder
 	logs, _ := filepath.Glob(filepath.Join(l.dir, "*", "*.log"))
@@ -529,7 +528,7 @@ func tail(s string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// awaitGuest returns when the guest answers on its echo port, or, if it is not the lab's own, at
+// awaitGuest returns when the VM answers on its echo port, or, if it is not the lab's own, at
 // all.
 func (l *Lab) awaitGuest(ctx context.Context) error {
 	if l.state.Own != nil {
@@ -552,7 +551,7 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 	}
 }
 
-// AwaitGuest returns when the guest answers on its echo port.
+// AwaitGuest returns when the VM answers on its echo port.
 func (l *Lab) AwaitGuest(ctx context.Context) error { return l.awaitGuest(ctx) }
 
 func (l *Lab) echoOnce() error {

@@ -144,8 +144,8 @@ func TestOwnVM(t *testing.T) {
 	}
 }
 
-// TestSpareHasItsOwnQEMU: a spare node takes no program and no environment from other nodes, so the
-// lab's has what QEMU needs there.
+// TestSpareHasItsOwnQEMU: a spare host takes no program and no environment from other hosts, so the
+// lab's spare has what QEMU needs there.
 func TestSpareHasItsOwnQEMU(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "lab")
 	must.OK(t, err)

@@ -15,7 +15,9 @@ import (
 	"colod/qmp"
 )
 
-// findQEMU is the path of the QEMU asked for, as the nodes understand it, too; "" is that of
+// This file checks that this machine has what a lab needs.
+
+// findQEMU is the path of the QEMU asked for, as the hosts understand it, too; "" is that of
 // qemuBinary.
 func findQEMU(asked string) (string, error) {
 	if asked == "" {

@@ -15,10 +15,12 @@ import (
 	"colod/qmp"
 )
 
+// This file starts the VM of a native lab, which runs in QEMU without colod.
+
 const qemuBinary = "qemu-system-x86_64"
 
-// cpuModel is the processor that the guests see. None has an instruction for
-// random numbers, like those that colod import chooses.
+// cpuModel is the processor that the VMs see. No model has an instruction for random numbers, like
+// those that colod import chooses.
 func cpuModel(accel string) string {
 	if accel == "kvm" {
 		return "host" + qmp.NoRDRAND
@@ -26,7 +28,7 @@ func cpuModel(accel string) string {
 	return "qemu64"
 }
 
-// CPU is the processor that the lab's guests see, as QEMU names it.
+// CPU is the processor that the lab's VMs see, as QEMU names it.
 func (l *Lab) CPU() string {
 	if l.state.CPU != "" {
 		return l.state.CPU
@@ -37,7 +39,7 @@ func (l *Lab) CPU() string {
 	return cpuModel(l.state.Accel)
 }
 
-// startNative starts the one guest of an unprotected lab, on node a, connected
+// startNative starts the one VM of an unprotected lab, on host a, connected
 // straight to the bridge: the same way as with colod, without colod.
 func (l *Lab) startNative(ctx context.Context) error {
 	ns := l.ns(NodeA)
@@ -82,13 +84,13 @@ func (l *Lab) startNative(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// As colod does with its guests: all have the same share of the processors, however the lab was
-	// started. What may not be, is not.
+	// As colod does with its QEMUs: all have the same share of the processors, however the lab was
+	// started. If that is not permitted, the priority stays.
 	_ = priority.Set(pid, 0)
 	return nil
 }
 
-// makeNativeCards makes a tap for each card of an unprotected guest, and returns QEMU's arguments.
+// makeNativeCards makes a tap for each card of an unprotected VM, and returns QEMU's arguments.
 func (l *Lab) makeNativeCards(ctx context.Context) (args []string, err error) {
 	model := "virtio-net-pci"
 	if o := l.state.Own; o != nil && o.Old {

@@ -28,7 +28,9 @@ import (
 	"colod/qmp"
 )
 
-// Own is an ordinary VM of the user's in the place of the lab's guest.
+// This file runs a user's own disk image in a lab, in the place of the lab's VM.
+
+// Own is a user's ordinary VM, which runs in the place of the lab's VM.
 type Own struct {
 	Image   string `json:"image"`             // its disk, which is only read
 	MAC     string `json:"mac,omitempty"`     // of its network card; the lab's
@@ -106,8 +108,8 @@ func (o *Own) complete() error {
 	return nil
 }
 
-// routerOf is the address that the client host has in the guest's network: the first one, or the
-// second if that is the guest's.
+// routerOf is the address that the client host has in the VM's network: the network's first
+// address, or the second if the VM has the first.
 func routerOf(guest netip.Prefix) netip.Addr {
 	first := guest.Masked().Addr().Next()
 	if first == guest.Addr() {
@@ -116,8 +118,8 @@ func routerOf(guest netip.Prefix) netip.Addr {
 	return first
 }
 
-// makeOwn makes a copy-on-write layer of the user's image for node a. colod makes a whole copy of
-// it on node b.
+// makeOwn makes a copy-on-write layer of the user's image for host a. colod makes a whole copy of
+// it on host b.
 func (l *Lab) makeOwn(ctx context.Context) error {
 	o := l.state.Own
 	if o.inspect == nil {
@@ -144,7 +146,7 @@ func (l *Lab) makeOwn(ctx context.Context) error {
 	return nil
 }
 
-// mac is the address of the guest's network card.
+// mac is the address of the VM's network card.
 func (l *Lab) mac() string {
 	if l.state.Own != nil {
 		return l.state.Own.MAC
@@ -161,13 +163,13 @@ func (s *state) pci() string {
 	return ""
 }
 
-// layers is the directory of a node's image of a disk of the user's.
+// layers is the directory of a host's image of a disk of the user's.
 func (l *Lab) layers(node string) string { return filepath.Join(layersDir, l.Name, node) }
 
-// foundFile is where the router notes the guest's address.
+// foundFile is where the router notes the VM's address.
 func (l *Lab) foundFile() string { return filepath.Join(l.dir, "address.json") }
 
-// startRouter starts what gives the guest its network settings, on the client host.
+// startRouter starts what gives the VM its network settings, on the client host.
 func (l *Lab) startRouter(ctx context.Context) error {
 	guest, err := netip.ParsePrefix(l.state.Own.Address)
 	if err != nil {
@@ -182,7 +184,7 @@ func (l *Lab) startRouter(ctx context.Context) error {
 	return err
 }
 
-// routerCommand is the hidden "colod lab router": it stands in for the router of the guest's
+// routerCommand is the hidden "colod lab router": it stands in for the router of the VM's
 // network.
 func routerCommand() *cobra.Command {
 	return &cobra.Command{
@@ -212,7 +214,7 @@ func routerCommand() *cobra.Command {
 	}
 }
 
-// GuestIPv4 is the guest's address, as far as it is known.
+// GuestIPv4 is the VM's address, as far as it is known.
 func (l *Lab) GuestIPv4() string {
 	if l.state.Own == nil {
 		return image.GuestIPv4
@@ -232,7 +234,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 	defer cancel()
 	start := time.Now()
 	var known time.Time
-	refused := 0 // how often in a row colod has said that it cannot start the guest
+	refused := 0 // how often in a row colod has said that it cannot start the VM
 	for {
 		address := l.GuestIPv4()
 		if address != "" && known.IsZero() {
@@ -254,7 +256,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 			why := l.whyNotStarted(ctx)
 			if why == "" {
 				refused = 0
-			} else if refused > 10 { // it may be another guest's memory that is missing for a moment
+			} else if refused > 10 { // it may be another VM's memory that is missing for a moment
 				return errors.New(why)
 			}
 		}
@@ -264,7 +266,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 	}
 }
 
-// whyNotStarted is why the colod of node a cannot start the guest; "" if it can, or does not
+// whyNotStarted is why the colod of host a cannot start the VM; "" if it can, or does not
 // answer.
 func (l *Lab) whyNotStarted(ctx context.Context) string {
 	st, err := l.nodeStatus(ctx, NodeA)
@@ -274,7 +276,7 @@ func (l *Lab) whyNotStarted(ctx context.Context) string {
 	return st.Reason
 }
 
-// explainSilence is the error for a guest of which nothing was heard. end is that of its console.
+// explainSilence is the error for a VM of which nothing was heard. end is the end of its console.
 func explainSilence(after time.Duration, end string) error {
 	hint := "if its settings belong to its old network card or address, give them with --mac and --address"
 	if end == "" {

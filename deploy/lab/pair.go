@@ -16,10 +16,12 @@ import (
 	"colod/internal/certs"
 )
 
-// pairName is the name of the lab's pair.
+// This file writes the configuration of a lab's hosts, and starts their daemons.
+
+// pairName is the name of the lab's VM.
 const pairName = "guest"
 
-// nodeConfig is the configuration file of a node, as an operator would write it.
+// nodeConfig is the configuration file of a host, as an operator would write it.
 var nodeConfig = template.Must(template.New("colod.yaml").Funcs(template.FuncMap{"q": strconv.Quote}).Parse(
 	`# Node {{.Node}} of the lab {{.Lab}}.
 node: {{.Node}}
@@ -131,7 +133,7 @@ pairs:
 {{- end}}
 `))
 
-// writeNode makes the directory of a node: configuration and certificates.
+// writeNode makes the directory of a host: configuration and certificates.
 func (l *Lab) writeNode(node string, authority *certs.Authority) error {
 	dir := l.nodeDir(node)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -157,7 +159,7 @@ func (l *Lab) writeNode(node string, authority *certs.Authority) error {
 	return l.writeConfig(node)
 }
 
-// introduceHosts tells a node what real hosts know of each other after their setup. The lab boots
+// introduceHosts tells a host what real hosts know of each other after their setup. The lab boots
 // its VM before the other hosts run, and the VM would otherwise get no port for the guest agent.
 func (l *Lab) introduceHosts(node string) error {
 	if err := os.MkdirAll(l.StateDir(node), 0o700); err != nil {
@@ -174,7 +176,7 @@ func (l *Lab) introduceHosts(node string) error {
 	return nil
 }
 
-// writeConfig writes the configuration file of a node.
+// writeConfig writes the configuration file of a host.
 func (l *Lab) writeConfig(node string) error {
 	var text strings.Builder
 	type peer struct{ Name, Address, Path string }
@@ -212,7 +214,7 @@ func heartbeatInterval(timeout time.Duration) time.Duration {
 	return max(50*time.Millisecond, timeout/20)
 }
 
-// SetHold writes another Options.Hold into the nodes' configuration files; daemons read it when
+// SetHold writes another Options.Hold into the hosts' configuration files; daemons read it when
 // they start.
 func (l *Lab) SetHold(least time.Duration) error {
 	l.state.Hold = least
@@ -220,7 +222,7 @@ func (l *Lab) SetHold(least time.Duration) error {
 }
 
 // SetTolerances writes rules, each as the configuration has it on one line after
-// "- ", into the nodes' configuration files; daemons read them when they start.
+// "- ", into the hosts' configuration files; daemons read them when they start.
 func (l *Lab) SetTolerances(rules ...string) error {
 	l.state.Tolerances = rules
 	for _, node := range l.Nodes() {
@@ -231,16 +233,16 @@ func (l *Lab) SetTolerances(rules ...string) error {
 	return l.save()
 }
 
-// unlisted tells that a node is not in the pair's list, only in the registry.
+// unlisted reports whether a host is not in the VM's list of hosts, only in the registry.
 func (l *Lab) unlisted(node string) bool { return l.state.Registered && node == NodeC }
 
 func (l *Lab) runDir(node string) string     { return filepath.Join(l.nodeDir(node), "r") }
 func (l *Lab) configFile(node string) string { return filepath.Join(l.nodeDir(node), "colod.yaml") }
 
-// Socket is the path of the control socket of a node's daemon.
+// Socket is the path of the control socket of a host's daemon.
 func (l *Lab) Socket(node string) string { return filepath.Join(l.runDir(node), "api.sock") }
 
-// startPair starts the arbiter and the daemons of all nodes. They start the guest and protect it by
+// startPair starts the witness and the daemons of all hosts. They start the VM and protect it by
 // themselves.
 func (l *Lab) startPair(ctx context.Context) error {
 	authority, err := certs.NewAuthority("colod lab "+l.Name, 365*24*time.Hour)
@@ -276,7 +278,7 @@ func (l *Lab) startPair(ctx context.Context) error {
 	return nil
 }
 
-// startDaemon starts colod in a node's namespace: kept running as by systemd,
+// startDaemon starts colod in a host's namespace: kept running as by systemd,
 // unless the lab is to leave what ends.
 func (l *Lab) startDaemon(_ context.Context, node string) error {
 	program := l.state.Program
@@ -293,7 +295,7 @@ func (l *Lab) startDaemon(_ context.Context, node string) error {
 	return err
 }
 
-// ensureDaemon starts a node's colod if nothing runs it, and tells whether it
+// ensureDaemon starts a host's colod if nothing runs it, and tells whether it
 // did so.
 func (l *Lab) ensureDaemon(ctx context.Context, node string) (started bool, err error) {
 	if _, err := l.Daemon(node); err == nil {
@@ -306,7 +308,7 @@ func (l *Lab) ensureDaemon(ctx context.Context, node string) (started bool, err 
 	return true, l.startDaemon(ctx, node)
 }
 
-// restartColod ends a node's colod in order and starts it again, as an upgrade
+// restartColod ends a host's colod in order and starts it again, as an upgrade
 // does.
 func (l *Lab) restartColod(ctx context.Context, node string) (string, error) {
 	old, err := l.Daemon(node)
@@ -321,7 +323,7 @@ func (l *Lab) restartColod(ctx context.Context, node string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// colod brings its pairs to rest within 15 s (deploy/systemd/colod.service).
+	// colod brings its VMs to rest within 15 s (deploy/systemd/colod.service).
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		pid, err := l.Daemon(node)
 		if err == nil && pid != old {

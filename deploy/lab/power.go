@@ -15,7 +15,7 @@ import (
 	"colod/deploy/lab/volume"
 )
 
-// With Options.FileSystems, each node keeps its state_dir and its images on a volume, and has a
+// With Options.FileSystems, each host keeps its state_dir and its images on a volume, and has a
 // boot ID of its own. So a power cut can lose what was not synced, and colod sees a new boot after
 // it.
 
@@ -25,8 +25,8 @@ func (l *Lab) volume(node string) volume.Volume {
 	return volume.Volume{File: filepath.Join(l.layers(node), "volume"), Dir: filepath.Join(l.nodeDir(node), "fs")}
 }
 
-// CopyStorage copies a node's whole file system to a file, as a snapshot of LVM would. With back it
-// copies the file to the node, whose power must be cut.
+// CopyStorage copies a host's whole file system to a file, as a snapshot of LVM would. With back it
+// copies the file to the host, whose power must be cut.
 func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) error {
 	v := l.volume(node)
 	const whileFrozen = `fsfreeze -f "$0" || exit; cp --sparse=always "$1" "$2"; copied=$?; fsfreeze -u "$0" && exit $copied`
@@ -48,7 +48,7 @@ func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) err
 
 func (l *Lab) hasVolumes() bool { return len(l.state.FileSystems) > 0 }
 
-// storageDir holds a node's images, and as a rule its state_dir.
+// storageDir holds a host's images, and as a rule its state_dir.
 func (l *Lab) storageDir(node string) string {
 	if l.state.Frail {
 		return l.findFrail(node, ImagesDisk).Dir
@@ -59,7 +59,7 @@ func (l *Lab) storageDir(node string) string {
 	return l.nodeDir(node)
 }
 
-// StateDir is the state_dir of a node's daemon.
+// StateDir is the state_dir of a host's daemon.
 func (l *Lab) StateDir(node string) string {
 	if l.state.Frail {
 		return filepath.Join(l.findFrail(node, StateDisk).Dir, "state")
@@ -69,7 +69,7 @@ func (l *Lab) StateDir(node string) string {
 
 func (l *Lab) bootIDFile(node string) string { return filepath.Join(l.nodeDir(node), "boot_id") }
 
-// makeVolumes gives the nodes the file systems of the options, in turn.
+// makeVolumes gives the hosts the file systems of the options, in turn.
 func (l *Lab) makeVolumes(ctx context.Context) error {
 	if !l.hasVolumes() && !l.state.Frail {
 		return nil
@@ -108,7 +108,7 @@ func (l *Lab) renewBootID(node string) error {
 	return os.WriteFile(l.bootIDFile(node), fmt.Appendf(nil, "%x-%x-%x-%x-%x\n", b[:4], b[4:6], b[6:8], b[8:10], b[10:]), 0o644)
 }
 
-// withBootID wraps a command so that it sees the node's boot ID. The mount ends with the command,
+// withBootID wraps a command so that it sees the host's boot ID. The mount ends with the command,
 // because "ip netns exec" makes a mount namespace.
 func (l *Lab) withBootID(node string, args []string) []string {
 	if !l.hasVolumes() {
@@ -117,7 +117,7 @@ func (l *Lab) withBootID(node string, args []string) []string {
 	return slices.Concat([]string{"sh", "-c", `mount -n --bind "$0" ` + bootIDPath + ` && exec "$@"`, l.bootIDFile(node)}, args)
 }
 
-// cutPower kills a node, and loses what it had not synced. Its file system is mounted again at
+// cutPower kills a host, and loses what it had not synced. Its file system is mounted again at
 // once, so that its files can be looked at while it is off.
 func (l *Lab) cutPower(ctx context.Context, node string) (string, error) {
 	v := l.volume(node)

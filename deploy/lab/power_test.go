@@ -15,7 +15,7 @@ import (
 )
 
 // TestCutPower: a cut keeps what was synced, loses the rest and changes the boot ID. Down frees the
-// loop devices, also without the lab's state and while a process of the node has a file open.
+// loop devices, also without the lab's state and while a process of the host has a file open.
 func TestCutPower(t *testing.T) {
 	need.Root(t)
 	ctx := t.Context()

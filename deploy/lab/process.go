@@ -9,14 +9,14 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// process is one running program of a node.
+// process is one running program of a host.
 type process struct {
 	pid int
 	exe string // base name
 	arg string // command line, separated by blanks
 }
 
-// processes lists what runs on a node.
+// processes lists what runs on a host.
 func (l *Lab) processes(node string) []process {
 	var all []process
 	for _, pid := range pidsIn(netnsInode(l.ns(node))) {
@@ -30,7 +30,7 @@ func (l *Lab) processes(node string) []process {
 	return all
 }
 
-// VM returns the process of a node's QEMU.
+// VM returns the process ID of a host's QEMU.
 func (l *Lab) VM(node string) (pid int, err error) {
 	for _, p := range l.processes(node) {
 		// A QEMU that was only unpacked is started by its own loader.
@@ -42,7 +42,7 @@ func (l *Lab) VM(node string) (pid int, err error) {
 	return 0, fmt.Errorf("find the QEMU of host %s: none runs there", node)
 }
 
-// Daemon returns the process of a node's colod.
+// Daemon returns the process of a host's colod.
 func (l *Lab) Daemon(node string) (pid int, err error) {
 	if pid = l.withArg(node, " run --config "+l.configFile(node)+" "); pid == 0 {
 		return 0, fmt.Errorf("find the daemon of host %s: none runs there", node)
@@ -50,7 +50,7 @@ func (l *Lab) Daemon(node string) (pid int, err error) {
 	return pid, nil
 }
 
-// keeper returns the process that keeps a node's colod running, or 0.
+// keeper returns the process that keeps a host's colod running, or 0.
 func (l *Lab) keeper(node string) int {
 	return l.withArg(node, " lab keep "+l.configFile(node)+" ")
 }

@@ -10,7 +10,7 @@ import (
 // arpFrame is the length of Ethernet header and ARP packet (RFC 826).
 const arpFrame = 14 + 28
 
-// findAddresses reads an ARP frame of the guest: the address that it has, and the one that it looks
+// findAddresses reads an ARP frame of the VM: the address that it has, and the one that it looks
 // for. Either may be invalid.
 func findAddresses(frame []byte, mac net.HardwareAddr) (own, wanted netip.Addr) {
 	if len(frame) < arpFrame || binary.BigEndian.Uint16(frame[12:]) != 0x0806 || !bytes.Equal(frame[6:12], mac) {

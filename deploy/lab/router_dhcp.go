@@ -37,15 +37,15 @@ const (
 	optEnd       = 255
 )
 
-// dhcpLease is the network settings that a guest gets.
+// dhcpLease is the network settings that a VM gets.
 type dhcpLease struct {
-	MAC    net.HardwareAddr // of the guest; nobody else is answered
+	MAC    net.HardwareAddr // of the VM; nobody else is answered
 	Guest  netip.Prefix     // its address, with the length of the network
 	Router netip.Addr
 }
 
 // Answer is the reply to a DHCP message, nil if it deserves none. The lease never ends, so that a
-// guest does not renew it at a moment that each of its copies chooses by itself.
+// VM does not renew it at a moment that each of its copies chooses by itself.
 func (l *dhcpLease) Answer(msg []byte) []byte {
 	if len(msg) < dhcpOptions || msg[0] != bootRequest || msg[1] != 1 || msg[2] != 6 || !bytes.Equal(msg[dhcpHeader:dhcpOptions], dhcpCookie) ||
 		!bytes.Equal(msg[28:34], l.MAC) {
@@ -57,7 +57,7 @@ func (l *dhcpLease) Answer(msg []byte) []byte {
 	}
 	own, guest := l.Router.AsSlice(), l.Guest.Addr().AsSlice()
 	if s, ok := asked[optServer]; ok && !bytes.Equal(s, own) {
-		return nil // the guest has chosen another server
+		return nil // the VM has chosen another server
 	}
 	kind := byte(0)
 	switch asked[optType][0] {

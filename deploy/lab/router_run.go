@@ -18,14 +18,14 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// This file is the router of the clients' network for a guest whose network settings are its own:
-// it gives an address by DHCP to a guest that asks for one, and takes the addresses that a guest
+// This file is the router of the clients' network for a VM whose network settings are its own:
+// it gives an address by DHCP to a VM that asks for one, and takes the addresses that a VM
 // with a fixed address looks for, its gateway first of all.
 
-// maxTaken bounds the addresses that the router takes because the guest looks for them.
+// maxTaken bounds the addresses that the router takes because the VM looks for them.
 const maxTaken = 8
 
-// probeInterval is how often a guest that has said nothing yet is looked for at the address that it
+// probeInterval is how often a VM that has sent nothing yet is looked for at the address that it
 // would be given.
 const probeInterval = time.Second
 
@@ -33,11 +33,11 @@ const probeInterval = time.Second
 type routerOptions struct {
 	Device string // in this network namespace
 	Lease  dhcpLease
-	File   string // where the guest's address is written, as JSON of Found
+	File   string // where the VM's address is written, as JSON of Found
 	Log    io.Writer
 }
 
-// foundAddress is what is known of the guest.
+// foundAddress is what is known of the VM.
 type foundAddress struct {
 	Address netip.Addr `json:"address"`
 }
@@ -88,7 +88,7 @@ func listenDHCP(ctx context.Context, device string) (net.PacketConn, error) {
 
 func serveDHCP(c net.PacketConn, l *dhcpLease) error {
 	buf := make([]byte, 1500)
-	everybody := &net.UDPAddr{IP: net.IPv4bcast, Port: 68} // the guest has no address yet
+	everybody := &net.UDPAddr{IP: net.IPv4bcast, Port: 68} // the VM has no address yet
 	for {
 		n, _, err := c.ReadFrom(buf)
 		if err != nil {
@@ -117,7 +117,7 @@ func openARP(ifindex int) (int, error) {
 	return fd, nil
 }
 
-// router is what listens to the guest's ARP. One goroutine uses it.
+// router is what listens to the VM's ARP. One goroutine uses it.
 type router struct {
 	routerOptions
 	link  netlink.Link
@@ -151,8 +151,8 @@ func (r *router) listen(ctx context.Context, fd int) error {
 	return nil
 }
 
-// probe makes the kernel ask for the guest's address: a guest that has it as its own may never say
-// a word by itself.
+// probe makes the kernel ask for the VM's address: a VM that has it as its own may never send a
+// frame by itself.
 func (r *router) probe() {
 	c, err := net.Dial("udp4", net.JoinHostPort(r.Lease.Guest.Addr().String(), "9"))
 	if err != nil {
@@ -162,7 +162,7 @@ func (r *router) probe() {
 	c.Close()
 }
 
-// learn notes the guest's address, and how it is reached whatever network it is in.
+// learn notes the VM's address, and how it is reached whatever network it is in.
 func (r *router) learn(own netip.Addr) error {
 	if own == r.found.Address {
 		return nil
@@ -179,7 +179,7 @@ func (r *router) learn(own netip.Addr) error {
 	return atomicfile.ReplaceQuick(r.File, text)
 }
 
-// reach makes a route to the guest if its address is of another network than this host's, from an
+// reach makes a route to the VM if its address is of another network than this host's, from an
 // address that it can answer to.
 func (r *router) reach(own netip.Addr, from net.IP) error {
 	if r.Lease.Guest.Contains(own) {
@@ -189,7 +189,7 @@ func (r *router) reach(own netip.Addr, from net.IP) error {
 	return netlink.RouteReplace(&netlink.Route{LinkIndex: r.link.Attrs().Index, Dst: dst, Scope: netlink.SCOPE_LINK, Src: from})
 }
 
-// take makes an address that the guest looks for one of this host's.
+// take makes an address that the VM looks for one of this host's.
 func (r *router) take(a netip.Addr) {
 	if a == r.Lease.Router || slices.Contains(r.taken, a) || len(r.taken) == maxTaken {
 		return

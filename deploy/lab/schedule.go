@@ -11,6 +11,9 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
+// This file chooses the faults and operations of a torture, a long run of random faults, from its
+// seed.
+
 // Roles that a step's victim is found by when it is carried out.
 const (
 	roleSpeaker   = "speaker"
@@ -27,18 +30,18 @@ const (
 	opMigrate    = "migrate"
 )
 
-// Step is one round of a torture: what is done to a protected pair. It follows
+// Step is one round of a torture: what is done to a protected VM. It follows
 // from the seed, the step's number and what the lab has, and from nothing else.
 type Step struct {
 	N     int           `json:"n"`
 	Wait  time.Duration `json:"wait"`           // from protection to the fault
 	What  string        `json:"what"`           // a kind of fault or an operation
-	On    string        `json:"on,omitempty"`   // role of its victim; one-way: of the node that is not heard
+	On    string        `json:"on,omitempty"`   // role of its victim; one-way: of the host whose packets are lost
 	Path  int           `json:"path,omitempty"` // of blip and cut-path; -1 all
 	For   time.Duration `json:"for,omitempty"`  // until it is mended
-	Also  string        `json:"also,omitempty"` // a second fault while the pair is not protected, once a survivor speaks
+	Also  string        `json:"also,omitempty"` // a second fault while the VM is not protected, once a survivor is the primary
 	After time.Duration `json:"after,omitempty"`
-	// Away says that the arbiter is away from before the fault: all members, "one" of several, or
+	// Away says that the witness is away from before the fault: all members, "one" of several, or
 	// cut off.
 	Away string        `json:"away,omitempty"`
 	Load []client.Load `json:"-"` // transfers of this step, beside the connections that live through all steps
@@ -185,7 +188,7 @@ var transfers = []client.Load{
 
 // lasting are the connections that live through a whole torture.
 var lasting = []client.Load{
-	{Kind: client.SSH, Name: "ssh session"}, // first, so that it logs in before the others load the guest
+	{Kind: client.SSH, Name: "ssh session"}, // first, so that it logs in before the others load the VM
 	{Kind: client.Echo, Name: "echo", Rate: 40 << 10},
 	{Kind: client.Echo, Name: "echo over IPv6", Host: image.GuestIPv6, Rate: 40 << 10},
 	{Kind: client.Counter, Name: "http counter", Rate: 5},

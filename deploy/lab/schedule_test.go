@@ -52,7 +52,7 @@ func TestScheduleKeepsToItsTerms(t *testing.T) {
 	}
 }
 
-// A second fault never hits the only VM that is left.
+// A second fault never hits the only QEMU that is left.
 func TestSecondFaultsSpareTheSurvivor(t *testing.T) {
 	seen := 0
 	for n := 1; n <= 2000; n++ {

@@ -63,7 +63,7 @@ func (l *Lab) sickenDisk(ctx context.Context, f Fault) (string, error) {
 	return name + " fails each write", disk.Fail(ctx)
 }
 
-// cpuGroup is the cgroup that starves a node's QEMU.
+// cpuGroup is the cgroup that starves a host's QEMU.
 type cpuGroup struct{ dir, quotaFile, unlimited string }
 
 func (l *Lab) findCPUGroup(node string) cpuGroup {

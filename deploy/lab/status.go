@@ -18,10 +18,10 @@ import (
 	"colod/internal/util/jsonl"
 )
 
-// Status is the state of the lab's pair, as one node's daemon tells it.
+// Status is the state of the lab's VM, as one host's daemon tells it.
 type Status = api.PairStatus
 
-// get asks a node's daemon; the caller closes the answer's body.
+// get asks a host's daemon; the caller closes the answer's body.
 func (l *Lab) get(ctx context.Context, node, path string) (*http.Response, error) {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
@@ -45,7 +45,7 @@ func (l *Lab) get(ctx context.Context, node, path string) (*http.Response, error
 	return resp, nil
 }
 
-// readPairs asks one node's daemon.
+// readPairs asks one host's daemon.
 func (l *Lab) readPairs(ctx context.Context, node string) ([]Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -61,7 +61,7 @@ func (l *Lab) readPairs(ctx context.Context, node string) ([]Status, error) {
 	return answer.Pairs, nil
 }
 
-// nodeStatus is what a node says of the first VM.
+// nodeStatus is what a host reports of the first VM.
 func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
 	pairs, err := l.readPairs(ctx, node)
 	if err != nil {
@@ -78,7 +78,7 @@ func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
 // maxEvent is longer than an event, in bytes.
 const maxEvent = 128 << 10
 
-// Events calls fn for each change of state of a node's pair, the recent past
+// Events calls fn for each change of state of a host's VM, the recent past
 // first, until ctx ends or fn returns false.
 func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -105,7 +105,7 @@ func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) 
 	return fmt.Errorf("read events of host %s: its colod has ended", node)
 }
 
-// NodeStatus asks the daemon of one node.
+// NodeStatus asks the daemon of one host.
 func (l *Lab) NodeStatus(ctx context.Context, node string) (*Status, error) {
 	if err := checkHost(node, l.Nodes()); err != nil {
 		return nil, err
@@ -113,8 +113,8 @@ func (l *Lab) NodeStatus(ctx context.Context, node string) (*Status, error) {
 	return l.nodeStatus(ctx, node)
 }
 
-// Status asks all nodes and returns the word of the one that speaks by the
-// newest record.
+// Status asks all hosts and returns the status from the host that has the primary by the newest
+// record.
 func (l *Lab) Status(ctx context.Context) (*Status, error) {
 	if l.state.Native {
 		return &Status{State: "unprotected", Role: "native", Speaker: NodeA, Reason: "this lab was made without protection"}, nil
@@ -137,7 +137,7 @@ func (l *Lab) Status(ctx context.Context) (*Status, error) {
 	return best, nil
 }
 
-// Checkpoint asks the speaker for a checkpoint and returns when it is done.
+// Checkpoint asks the primary for a checkpoint and returns when it is done.
 func (l *Lab) Checkpoint(ctx context.Context) error {
 	st, err := l.Status(ctx)
 	if err != nil {

@@ -16,13 +16,12 @@ const (
 	Client = "client"
 	NodeA  = "a"
 	NodeB  = "b"
-	NodeC  = "c"      // in labs of three nodes
-	Inside = "inside" // behind the second card of a guest that routes
+	NodeC  = "c"      // in labs of three hosts
+	Inside = "inside" // behind the second card of a VM that routes
 	sw     = "sw"     // the switch; only lines run in it
 )
 
-// Nodes are the two hosts of a lab's pair. A third one is a spare: Lab.Nodes
-// tells what a lab has.
+// Nodes are the two hosts of a lab's VM. A third host is a spare: Lab.Nodes tells what a lab has.
 var Nodes = []string{NodeA, NodeB}
 
 // Bounds of what a lab has.
@@ -35,7 +34,7 @@ const (
 
 var allNodes = []string{NodeA, NodeB, NodeC}
 
-// memberName is the host of the arbiter's member i, counted from 0.
+// memberName is the host of the witness's member i, counted from 0.
 func memberName(i int) string { return fmt.Sprintf("m%d", i+1) }
 
 // allHosts are all hosts that any lab may have, the switch included.
@@ -50,7 +49,7 @@ func allHosts() []string {
 // Nodes are the hosts of this lab that run colod.
 func (l *Lab) Nodes() []string { return allNodes[:max(l.state.Nodes, 2)] }
 
-// Members are the hosts of the arbiter's members; none with the file arbiter.
+// Members are the hosts of the witness's members; none with the file witness.
 func (l *Lab) Members() []string {
 	var ms []string
 	for i := range l.state.Members {
@@ -78,21 +77,21 @@ const (
 	GuestMAC   = "52:54:00:c0:10:0d"
 )
 
-// Bridge is the bridge of a node that leads to the clients.
+// Bridge is the bridge of a host that leads to the clients.
 const Bridge = "br0"
 
-// moreCard is a network card of the guest beside the first one, with its clients in a network of
+// moreCard is a network card of the VM beside the first one, with its clients in a network of
 // its own.
 type moreCard struct {
 	network
-	Bridge, Tap string // on each node
+	Bridge, Tap string // on each host
 	MAC         string
-	IPv4        string // of the guest
+	IPv4        string // of the VM
 	client      string // address of the client
-	arg         string // of the guest's kernel, which has its address
+	arg         string // of the VM's kernel, which has its address
 }
 
-// cardAt is card i of the guest, from 1 on. Its network is from the block for tests of such (RFC
+// cardAt is card i of the VM, from 1 on. Its network is from the block for network tests (RFC
 // 2544).
 func cardAt(i int) moreCard {
 	return moreCard{
@@ -102,11 +101,11 @@ func cardAt(i int) moreCard {
 	}
 }
 
-// CardIPv4 is the guest's address on its network card i, from 1 on; the first one, 0, has
+// CardIPv4 is the VM's address on its network card i, from 1 on; the first one, 0, has
 // [image.GuestIPv4].
 func CardIPv4(i int) string { return fmt.Sprintf("198.18.%d.10", i-1) }
 
-// moreCards are the guest's network cards but the first.
+// moreCards are the VM's network cards but the first.
 func (l *Lab) moreCards() (all []moreCard) {
 	for i := 1; i < l.state.Cards; i++ {
 		all = append(all, cardAt(i))
@@ -114,7 +113,7 @@ func (l *Lab) moreCards() (all []moreCard) {
 	return all
 }
 
-// findNeighbor returns the host that the guest reaches by a card.
+// findNeighbor returns the host that the VM reaches by a card.
 func (l *Lab) findNeighbor(c moreCard) string {
 	if l.state.Router && c == cardAt(1) {
 		return Inside
@@ -133,9 +132,9 @@ type network struct {
 
 var (
 	lanNet     = network{"lan", "brc", "lan0", 1}
-	replNet    = network{"repl", "brr", "repl0", 2} // path 0 between the nodes
+	replNet    = network{"repl", "brr", "repl0", 2} // path 0 between the hosts
 	pathNet    = network{"path", "brp", "path1", 3} // path 1, if there is one
-	arbiterNet = network{"arb", "bra", "arb0", 4}   // nodes and the members of the arbiter
+	arbiterNet = network{"arb", "bra", "arb0", 4}   // hosts and the members of the witness
 )
 
 func (n network) port(host string) string { return n.name + "-" + host }
@@ -145,12 +144,12 @@ func (n network) mac(host string) string {
 	return fmt.Sprintf("52:54:00:c0:%02x:%02x", n.kind, slices.Index(allHosts(), host)+1)
 }
 
-// paths are the networks between the nodes, in order.
+// paths are the networks between the hosts, in order.
 func (l *Lab) paths() []network {
 	return []network{replNet, pathNet}[:max(l.state.Paths, 1)]
 }
 
-// nodeNetworks are all networks that a node is on.
+// nodeNetworks are all networks that a host is on.
 func (l *Lab) nodeNetworks() []network {
 	all := append([]network{lanNet}, l.paths()...)
 	for _, c := range l.moreCards() {
@@ -162,7 +161,7 @@ func (l *Lab) nodeNetworks() []network {
 	return all
 }
 
-// bridges are those of a node, with the networks that they lead to.
+// bridges are a host's bridges, with the networks that they lead to.
 func (l *Lab) bridges() map[string]network {
 	all := map[string]network{Bridge: lanNet}
 	for _, c := range l.moreCards() {
@@ -186,8 +185,7 @@ func (l *Lab) networks() map[network][]string {
 	return all
 }
 
-// address is the IPv4 address of a node or member on a network; the lan has
-// none of theirs.
+// address is the IPv4 address of a host or member on a network; the lan has no address of theirs.
 func address(n network, host string) string {
 	i := slices.Index(allNodes, host)
 	switch {
@@ -206,7 +204,7 @@ func address(n network, host string) string {
 	return ""
 }
 
-// otherNode is the other node of the pair's first two.
+// otherNode returns the other one of the hosts a and b.
 func otherNode(node string) string {
 	if node == NodeB {
 		return NodeA
@@ -240,7 +238,7 @@ func (l *Lab) createNetwork(ctx context.Context) error {
 		if err := ip(ctx, "-n", ns, "link", "set", "lo", "up"); err != nil {
 			return err
 		}
-		// Only the guest's neighbors have IPv6 addresses. The others only carry IPv6.
+		// Only the VM's neighbors have IPv6 addresses. The others only carry IPv6.
 		if host != Client && host != Inside {
 			if err := sysctl(ns, "ipv6/conf/default/disable_ipv6=1", "ipv6/conf/all/disable_ipv6=1"); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
@@ -319,8 +317,8 @@ func (l *Lab) setWire(ctx context.Context, n network, host string, joined bool) 
 	return ip(ctx, "-n", l.ns(sw), "link", "set", n.port(host), "nomaster")
 }
 
-// cutAll takes all wires of a node out of their networks in one go, the
-// arbiter's first: a node that loses one after the other may use what is left.
+// cutAll takes all wires of a host out of their networks in one go, the
+// witness's first: a host that loses one after the other may use what is left.
 func (l *Lab) cutAll(ctx context.Context, node string) error {
 	var batch strings.Builder
 	for _, n := range slices.Backward(l.nodeNetworks()) {

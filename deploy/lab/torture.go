@@ -38,7 +38,7 @@ type TortureReport struct {
 	Seed      uint64           `json:"seed"`
 	Nodes     int              `json:"nodes"`
 	Paths     int              `json:"paths"`
-	Members   int              `json:"members"` // of etcd; 0 = file arbiter
+	Members   int              `json:"members"` // members of etcd; 0 = the witness is a directory
 	Accel     string           `json:"accel"`
 	Seconds   float64          `json:"seconds"`
 	Load      float64          `json:"load_average"` // of the machine at the end, one minute
@@ -52,10 +52,10 @@ type TortureReport struct {
 	Datagrams [2]int64         `json:"datagrams"` // answered, lost: as any network may
 	Clients   []client.Report  `json:"clients"`
 	Witness   wiretap.Report   `json:"witness"`
-	Usage     map[string]Usage `json:"usage"` // of the daemons, by node
+	Usage     map[string]Usage `json:"usage"` // of the daemons, by host
 	Changes   int              `json:"speaker_changes"`
 	// Unprovoked are losses of protection that no step was the cause of: false
-	// suspicions, mostly. They cost a copy of the guest and no byte.
+	// suspicions, mostly. They cost a copy of the VM and no byte.
 	Unprovoked []string `json:"unprovoked"`
 	Protected  bool     `json:"protected_at_end"`
 	Failures   []string `json:"failures"`
@@ -75,7 +75,7 @@ type StepReport struct {
 	PauseMS     float64 `json:"pause_ms"`        // the longest wait of a connection in the whole step
 	PauseOf     string  `json:"pause_of"`        // the connection
 	ProtectedMS float64 `json:"protected_ms"`    // from mending until protected
-	Turns       uint64  `json:"turns"`           // how often another node than before was heard by clients
+	Turns       uint64  `json:"turns"`           // how often another host than before sent to the clients
 	Note        string  `json:"note,omitempty"`  // what could not be done, and why that is no failure
 	Error       string  `json:"error,omitempty"` // why the step failed
 }
@@ -325,7 +325,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	if s.What == CutLAN {
 		t.networkBack = mended.Add(13 * time.Second) // colod notices the cable, and then waits 10 s
 	}
-	refusable := s.What == opFailover && s.Away != "" // without the arbiter it is refused, and the pair goes on
+	refusable := s.What == opFailover && s.Away != "" // without the witness a failover is refused, and the VM keeps running
 	if sr.Error == "" && !refusable && slices.Contains([]string{KillVM, KillNode, KillColod, opFailover}, s.What) && s.On != roleSpare {
 		// Nothing of the sort may pass unnoticed.
 		if err := t.awaitChange(ctx, before); err != nil {
@@ -380,8 +380,8 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 	return sr
 }
 
-// turns notes how often the speaker changed on the wire. More often than the
-// roles did is no error as long as all said the same, but worth a line.
+// turns notes how often the primary changed on the wire. More often than the roles did is no error
+// as long as all hosts sent the same bytes, but worth a line.
 func (t *torture) turns(before wiretap.Report, sr *StepReport) {
 	now, err := t.witness.Report()
 	if err != nil {
@@ -407,7 +407,7 @@ func (t *torture) unprovoked(before, after *Status, when string) {
 	t.say("UNPROVOKED " + s)
 }
 
-// lastLoss is the newest reason in a node's log for which protection ended.
+// lastLoss is the newest reason in a host's log for which protection ended.
 func (l *Lab) lastLoss(node string) string {
 	data, _ := os.ReadFile(filepath.Join(l.nodeDir(node), "colod.log"))
 	lines := strings.Split(string(data), "\n")
@@ -512,7 +512,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	until := time.Now().Add(held)
 	if s.Also != "" && sr.Note == "" { // a refused operation leaves no survivor
 		if s.Away != "" && s.Away != "one" {
-			// Nobody can win while the arbiter is away. So the first fault has its time, and is
+			// Nobody can win while the witness is away. So the first fault has its time, and is
 			// mended before the second.
 			if bounded.Sleep(ctx, held) != nil {
 				return nil
@@ -531,7 +531,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 	return nil
 }
 
-// victim is the node that has a role.
+// victim is the host that has a role.
 func (t *torture) victim(role string, st *Status) string {
 	switch role {
 	case roleSpeaker:
@@ -548,7 +548,7 @@ func (t *torture) victim(role string, st *Status) string {
 	return ""
 }
 
-// sendAway takes the arbiter away, or a member of it.
+// sendAway takes the witness away, or a member of it.
 func (t *torture) sendAway(ctx context.Context, how string, n int) error {
 	f := Fault{Kind: StopArbiter, Path: AllPaths}
 	switch how {
@@ -563,8 +563,8 @@ func (t *torture) sendAway(ctx context.Context, how string, n int) error {
 	return err
 }
 
-// also makes the second fault: after a survivor speaks alone, and never to its
-// VM, which is then the only one.
+// also makes the second fault: after a survivor runs the VM unprotected, and never to its QEMU,
+// which is then the only one.
 func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepReport) error {
 	limit, cancel := context.WithTimeout(ctx, survivorLimit)
 	defer cancel()
@@ -612,7 +612,7 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 	return nil
 }
 
-// Operate runs one of the operator's commands on the pair, at a node's daemon.
+// Operate runs one of the operator's commands on the VM, at a host's daemon.
 func (l *Lab) Operate(ctx context.Context, node string, words ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, opLimit)
 	defer cancel()
@@ -694,7 +694,7 @@ func (t *torture) judge() {
 	}
 }
 
-// SaveLogs copies the logs and consoles of the lab's nodes to a directory.
+// SaveLogs copies the logs and consoles of the lab's hosts to a directory.
 func (l *Lab) SaveLogs(dir string) error {
 	return filepath.WalkDir(l.dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() || !strings.HasSuffix(path, ".log") && !strings.HasSuffix(path, ".yaml") && d.Name() != "log" {

@@ -19,7 +19,7 @@ import (
 	"colod/deploy/lab/wiretap"
 )
 
-// Witness watches what leaves the lab's nodes towards the clients.
+// Witness watches what leaves the lab's hosts towards the clients.
 func (l *Lab) Witness() (w *wiretap.Witness, err error) {
 	ports := map[string]string{}
 	for _, n := range l.Nodes() {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Usage is what a node's daemon used over a torture.
+// Usage is what a host's daemon used over a torture.
 type Usage struct {
 	Samples    int      `json:"samples"`
 	Processes  int      `json:"processes"` // that were the daemon, one after the other
@@ -27,18 +27,18 @@ type Usage struct {
 // usageSample is one look at one process.
 type usageSample struct {
 	pid                              int
-	spare                            bool // its node has no VM of the pair
+	spare                            bool // its host runs no QEMU of the VM
 	fds, threads, goroutines, memory int
 }
 
-// UsageLog collects what the daemons use. Samples are best taken in one state, as when the pair is
+// UsageLog collects what the daemons use. Samples are best taken in one state, as when the VM is
 // protected.
 type UsageLog struct{ by map[string][]usageSample }
 
 // NewUsageLog returns an empty log.
 func NewUsageLog() *UsageLog { return &UsageLog{by: map[string][]usageSample{}} }
 
-// Sample looks at the daemons of all nodes once.
+// Sample looks at the daemons of all hosts once.
 func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
 	pair := l.Nodes()
 	if len(pair) > 2 {
@@ -67,7 +67,7 @@ func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
 	}
 }
 
-// goroutines are those of a node's daemon, by its metrics; 0 if it does not say.
+// goroutines counts the goroutines of a host's daemon, by its metrics; 0 if it does not say.
 func (l *Lab) goroutines(ctx context.Context, node string) int {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -94,7 +94,7 @@ const (
 	leakMemory  = 96 << 10 // KiB
 )
 
-// Summary compares early samples with late ones, by node and for each of its processes.
+// Summary compares early samples with late ones, by host and for each of its processes.
 func (u *UsageLog) Summary() map[string]Usage {
 	all := map[string]Usage{}
 	for node, samples := range u.by {
@@ -128,9 +128,9 @@ func (u *UsageLog) Summary() map[string]Usage {
 	return all
 }
 
-// withVM returns get, with what a VM costs added to the samples of a spare: a node that gets a VM
-// needs more, and that is no leak. The cost is the difference between the least that the node has
-// needed with a VM and without one.
+// withVM returns get, with what a copy of the VM costs added to the samples of a spare: a host that
+// gets a copy needs more, and that is no leak. The cost is the difference between the least that
+// the host has needed with a copy and without one.
 func withVM(samples []usageSample, get func(usageSample) int) func(usageSample) int {
 	least := map[bool]int{} // by spare
 	for _, s := range samples {

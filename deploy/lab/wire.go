@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// SlowWire lets the nodes a and b send no more than rate, as tc has it, on the wire between them.
+// SlowWire lets the hosts a and b send no more than rate, as tc has it, on the wire between them.
 // undo ends that.
 func (l *Lab) SlowWire(ctx context.Context, rate string) (undo func(), err error) {
-	var slow [][2]string // node and device
+	var slow [][2]string // host and device
 	undo = func() {
 		for _, s := range slow {
 			_ = l.Command(context.Background(), s[0], "tc", "qdisc", "del", "dev", s[1], "root").Run() // it may be gone with the lab

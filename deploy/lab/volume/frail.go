@@ -56,7 +56,7 @@ func (f Frail) tellDisk(ctx context.Context, command string, args map[string]any
 	return m.Run(ctx, command, args, nil)
 }
 
-// routeRequests sends the disk's requests through one of its nodes, and ends a hang.
+// routeRequests sends the disk's requests through one of its block nodes, and ends a hang.
 func (f Frail) routeRequests(ctx context.Context, node string) error {
 	f.signalDaemon(unix.SIGCONT)
 	disk := map[string]any{"driver": "raw", "node-name": "disk", "file": node, "discard": "unmap"}

@@ -1,9 +1,9 @@
-// Package wiretap watches what leaves each node of a lab towards the clients,
-// and proves from it alone that the nodes never said different things: whatever
-// the daemons say of themselves, clients see only these frames.
+// Package wiretap watches what leaves each host of a lab towards the clients, and proves from it
+// alone that the hosts never sent different bytes: whatever the daemons report of themselves,
+// clients see only these frames.
 //
 // Judge is the pure half: frames in, verdict out. Witness reads the frames from
-// the switch's ports, where each port is one node's.
+// the switch's ports, where each port is one host's.
 package wiretap
 
 import (
@@ -25,7 +25,7 @@ const (
 	maxTurnsKept = 4096
 )
 
-// Segment is one frame's part of a stream, as seen on one node's port.
+// Segment is one frame's part of a stream, as seen on one host's port.
 type Segment struct {
 	Node string    `json:"node"`
 	Time time.Time `json:"time"`
@@ -42,7 +42,7 @@ type Conflict struct {
 	Earlier  []Segment `json:"earlier"` // that held the position
 }
 
-// Reset is a TCP reset by the guest.
+// Reset is a TCP reset by the VM.
 type Reset struct {
 	Flow     string    `json:"flow"`
 	Node     string    `json:"node"`
@@ -52,7 +52,7 @@ type Reset struct {
 	Ack      uint32    `json:"ack"`
 }
 
-// Turn is a stretch of time in which one node alone was heard.
+// Turn is a stretch of time in which one host alone sent to the clients.
 type Turn struct {
 	Node   string    `json:"node"`
 	From   time.Time `json:"from"`
@@ -63,22 +63,22 @@ type Turn struct {
 
 // Report is the verdict so far.
 type Report struct {
-	Frames    map[string]uint64 `json:"frames"`    // of the guest's, by node
-	Bytes     map[string]uint64 `json:"bytes"`     // of TCP payload, by node
+	Frames    map[string]uint64 `json:"frames"`    // the VM's frames, by host
+	Bytes     map[string]uint64 `json:"bytes"`     // bytes of TCP payload, by host
 	Compared  uint64            `json:"compared"`  // bytes that left again and were compared
-	Across    uint64            `json:"across"`    // of these, bytes that had left another node before
+	Across    uint64            `json:"across"`    // of these, bytes that had left another host before
 	Unchecked uint64            `json:"unchecked"` // bytes too far behind their stream to be compared
 	Flows     uint64            `json:"flows"`     // TCP connections seen
-	Resets    uint64            `json:"resets"`    // TCP resets by the guest
+	Resets    uint64            `json:"resets"`    // TCP resets by the VM
 	Ended     []Reset           `json:"last_resets,omitempty"`
 	Conflicts uint64            `json:"conflicts"`
 	Listed    []Conflict        `json:"listed,omitempty"`
-	Turns     uint64            `json:"turns"` // stretches of one speaker; each but the first is a change of speakers
+	Turns     uint64            `json:"turns"` // stretches in which one host sent; each but the first is a change of the primary
 	Last      []Turn            `json:"last_turns,omitempty"`
 	Dropped   uint64            `json:"dropped"` // frames that the witness was too slow for: they are not judged
 }
 
-// Judge compares what several nodes send in one guest's name. It is not safe
+// Judge compares what several hosts send in one VM's name. It is not safe
 // for use by several goroutines.
 type Judge struct {
 	r     Report
@@ -94,10 +94,10 @@ func NewJudge() *Judge {
 	}
 }
 
-// flow is one connection, the guest's side of it.
+// flow is one connection, the VM's side of it.
 type flow struct {
 	base   frame.Num // sequence number of position 0
-	synAck frame.Num // the client's sequence number that the guest's SYN acknowledged
+	synAck frame.Num // the client's sequence number that the VM's SYN acknowledged
 	hasSyn bool
 	top    uint64 // position behind the newest byte
 	seen   bool
@@ -114,8 +114,8 @@ type page struct {
 	have [pageSize / 8]byte
 }
 
-// Frame judges one frame of the guest's that left a node. buf holds an empty
-// virtio-net header and the frame.
+// Frame judges one frame of the VM that left a host. buf holds an empty virtio-net header and the
+// frame.
 func (j *Judge) Frame(node string, at time.Time, buf []byte) {
 	var p frame.Parsed
 	frame.Parse(buf, &p)
@@ -173,7 +173,7 @@ func (j *Judge) Frame(node string, at time.Time, buf []byte) {
 func (j *Judge) syn(f *flow, key frame.FlowKey, node string, at time.Time, p *frame.Parsed) {
 	seg := Segment{Node: node, Time: at}
 	answer := p.Flags&frame.ACK != 0
-	// The guest's own connection has no client's number to tell it by: one at a time, the same
+	// The VM's own connection has no client's number to tell it by: one at a time, the same
 	// ports are the same one.
 	same := f.hasSyn && f.top == 0 && (!answer || f.synAck == p.Ack)
 	if same && f.base != p.Seq+1 {
@@ -241,7 +241,7 @@ func (j *Judge) data(f *flow, key frame.FlowKey, seg Segment, b []byte) {
 	}
 }
 
-// another tells that a remembered segment of another node touches this one.
+// another reports whether a remembered segment of another host touches this one.
 func (f *flow) another(seg Segment) bool {
 	return slices.ContainsFunc(f.recent, func(s Segment) bool { return s.Node != seg.Node && s.From < seg.To && seg.From < s.To })
 }

@@ -8,7 +8,7 @@ import (
 	"colod/internal/frame"
 )
 
-// tcp makes a frame of the guest's, 192.0.2.10:80 to 192.0.2.1:1000.
+// tcp makes a frame of the VM, 192.0.2.10:80 to 192.0.2.1:1000.
 func tcp(flags byte, seq, ack uint32, payload string) []byte {
 	b := make([]byte, frame.VnetLen+14+20+20)
 	e := b[frame.VnetLen:]

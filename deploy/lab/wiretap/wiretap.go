@@ -13,7 +13,7 @@ import (
 	"colod/internal/frame"
 )
 
-// Witness reads the guest's frames from ports of a switch and judges them.
+// Witness reads the VM's frames from ports of a switch and judges them.
 type Witness struct {
 	fd    int
 	ports map[int]string
@@ -37,8 +37,8 @@ const (
 	packetOutgoing = 4
 )
 
-// Open begins to watch. It must be called inside the network namespace of the
-// ports; ports names the node behind each. mac is the guest's.
+// Open begins to watch. It must be called inside the network namespace of the ports; ports names
+// the host behind each port. mac is the VM's address.
 //
 // One socket hears all ports, so that the order of frames is the kernel's.
 func Open(ports map[string]string, mac string) (*Witness, error) {
@@ -92,7 +92,7 @@ func (w *Witness) prepare(code []unix.SockFilter) error {
 }
 
 // filter lets in what comes out of a wire into one of the ports and is from the
-// guest.
+// VM.
 func filter(indexes []int, mac net.HardwareAddr) []unix.SockFilter {
 	const (
 		ldw = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS

@@ -6,11 +6,11 @@ import (
 	"net/http"
 )
 
-// Blocks makes the guest write and read a disk that has no file system. Each call has a connection
-// of its own and returns when the guest is done.
+// Blocks makes the VM write and read a disk that has no file system. Each call has a connection
+// of its own and returns when the VM is done.
 type Blocks struct {
 	Dial DialFunc
-	Disk string // as the guest names it: "vdb"
+	Disk string // as the VM names it: "vdb"
 	// Scattered writes go to Places blocks of 4 KiB, spread evenly over the first Set bytes. Places
 	// is a power of two. Write n+Places replaces write n.
 	Set, Places int64
@@ -31,7 +31,7 @@ func (c Blocks) Check(ctx context.Context, first, count int64) error {
 	return c.call(ctx, http.MethodGet, count, "scattered?set=%d&places=%d&first=%d&count=%d", c.Set, c.Places, first, count)
 }
 
-// Write writes bytes in a row without a sync: through the guest's page cache, or with O_DIRECT and
+// Write writes bytes in a row without a sync: through the VM's page cache, or with O_DIRECT and
 // one request of 1 MiB at a time.
 func (c Blocks) Write(ctx context.Context, off, size int64, cached bool) error {
 	if cached {

@@ -43,7 +43,7 @@ func (m *meter) awaitOpen(ctx context.Context) {
 }
 
 // serve runs the loads. If the first is an ssh session, the others wait for its login, which needs
-// seconds of an emulated guest's processor.
+// seconds of an emulated VM's processor.
 func serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)

@@ -12,10 +12,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
-// DialFunc connects to a TCP port of the guest.
+// DialFunc connects to a TCP port of the VM.
 type DialFunc func(ctx context.Context, port int) (net.Conn, error)
 
-// File names a file of the guest. It holds the stream Number of package pattern.
+// File names a file of the VM. It holds the stream Number of package pattern.
 type File struct {
 	Place  string // "memory" or "disk"
 	Number uint64
@@ -23,27 +23,27 @@ type File struct {
 
 func (f File) String() string { return fmt.Sprintf("%s/%d", f.Place, f.Number) }
 
-// Files makes the guest write, receive, read and check large files. Each call has a connection of
-// its own and returns when the guest is done. Rates are in bytes per second; 0 means no limit.
+// Files makes the VM write, receive, read and check large files. Each call has a connection of
+// its own and returns when the VM is done. Rates are in bytes per second; 0 means no limit.
 type Files struct{ Dial DialFunc }
 
-// Write makes the guest compute a file.
+// Write makes the VM compute a file.
 func (c Files) Write(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d", f, size, rate), nil, size)
 }
 
-// WriteDiffering is Write with other bytes in each copy of the guest. Check fails while the file
+// WriteDiffering is Write with other bytes in each copy of the VM. Check fails while the file
 // exists.
 func (c Files) WriteDiffering(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPost, fmt.Sprintf("/files/%s?size=%d&rate=%d&differ=1", f, size, rate), nil, size)
 }
 
-// Upload sends a file to the guest, which keeps it.
+// Upload sends a file to the VM, which keeps it.
 func (c Files) Upload(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodPut, "/files/"+f.String(), pattern.NewReader(f.Number, size, rate), size)
 }
 
-// Read makes the guest read a file of the given size from its disk into its page cache.
+// Read makes the VM read a file of the given size from its disk into its page cache.
 func (c Files) Read(ctx context.Context, f File, size, rate int64) error {
 	return c.Dial.transfer(ctx, http.MethodGet, fmt.Sprintf("/files/%s?rate=%d", f, rate), nil, size)
 }
@@ -53,7 +53,7 @@ func (c Files) Remove(ctx context.Context, f File) error {
 	return c.Dial.transfer(ctx, http.MethodDelete, "/files/"+f.String(), nil, 0)
 }
 
-// Check makes the guest compare every byte of its files. It fails unless the guest has exactly the
+// Check makes the VM compare every byte of its files. It fails unless the VM has exactly the
 // files of want, with these sizes.
 func (c Files) Check(ctx context.Context, want map[File]int64) error {
 	answer, err := c.Dial.request(ctx, http.MethodGet, "/files", nil, 0)

@@ -16,7 +16,7 @@ const (
 	FilesChecking = "checking"
 )
 
-// fileLoad makes the guest write, receive and read files at the same time, and then check every
+// fileLoad makes the VM write, receive and read files at the same time, and then check every
 // byte of them, round after round. The files of the round before are checked again, so those that
 // were sent to a secondary are checked after it has taken over.
 func fileLoad(ctx context.Context, l Load, m *meter) error {
@@ -69,7 +69,7 @@ func changeFiles(ctx context.Context, files Files, disk bool, first uint64, size
 	return written, errors.Join(errs[:]...)
 }
 
-// checkAndRemove checks that the guest has exactly these files, and removes the earlier ones.
+// checkAndRemove checks that the VM has exactly these files, and removes the earlier ones.
 func checkAndRemove(ctx context.Context, files Files, earlier, latest []File, size int64) error {
 	ctx, cancel := context.WithTimeout(ctx, filesPatience)
 	defer cancel()

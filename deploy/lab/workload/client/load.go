@@ -1,4 +1,4 @@
-// Package client holds the clients that watch a guest: each checks every byte
+// Package client holds the clients that watch a VM: each checks every byte
 // it gets and knows the longest time it had to wait. They run as a process of
 // their own on the lab's client host ("colod lab client"), started and read by
 // a Session.
@@ -24,29 +24,29 @@ const (
 	Echo     Kind = "echo"     // numbered bytes over TCP, both ways all the time
 	UDPEcho  Kind = "udp-echo" // numbered datagrams
 	Download Kind = "download" // GET of static content, every byte compared
-	Upload   Kind = "upload"   // POST whose digest the guest answers
+	Upload   Kind = "upload"   // POST whose digest the VM answers
 	Counter  Kind = "counter"  // GET /counter over one connection, gapless
 	Random   Kind = "random"   // GET /random over one connection, each answer whole
 	HTTPS    Kind = "https"    // GET over one encrypted connection, kept alive
 	Redis    Kind = "redis"    // pipelined INCR, gapless
 	SSH      Kind = "ssh"      // an interactive session that counts aloud
 	Fetch    Kind = "fetch"    // GET /fetch of a slow page that this client itself serves
-	FileLoad Kind = "files"    // the guest writes, receives, reads and checks files of Size bytes
+	FileLoad Kind = "files"    // the VM writes, receives, reads and checks files of Size bytes
 )
 
 // Load describes one client.
 type Load struct {
 	Kind  Kind   `json:"kind"`
 	Name  string `json:"name"`            // unique in a session; Kind by default
-	Host  string `json:"host"`            // the guest's address
+	Host  string `json:"host"`            // the VM's address
 	Port  int    `json:"port,omitempty"`  // the service's own by default
 	Rate  int    `json:"rate,omitempty"`  // bytes a second and connection (streams), requests a second (the others); 0 = as fast as it goes
 	Size  int64  `json:"size,omitempty"`  // bytes of one transfer or answer
 	Count int    `json:"count,omitempty"` // ends after so many transfers, requests or answers; 0 = when told to
-	Own   string `json:"own,omitempty"`   // fetch: address of the client host that the guest connects to
-	Key   string `json:"key,omitempty"`   // ssh: private key; https: certificate of the guest
+	Own   string `json:"own,omitempty"`   // fetch: address of the client host that the VM connects to
+	Key   string `json:"key,omitempty"`   // ssh: private key; https: certificate of the VM
 	Known string `json:"known,omitempty"` // ssh: known_hosts
-	Disk  bool   `json:"disk,omitempty"`  // files: the guest has a disk, which is used too
+	Disk  bool   `json:"disk,omitempty"`  // files: the VM has a disk, which is used too
 }
 
 // Report is what a client saw. Counts grow; Pause is the longest wait since

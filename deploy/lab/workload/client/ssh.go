@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// SSHArgs are the arguments of ssh and scp that make them talk to the guest
+// SSHArgs are the arguments of ssh and scp that make them talk to the VM
 // without asking anything.
 func SSHArgs(key, known string) []string {
 	return []string{"-F", "none", "-i", key, "-o", "UserKnownHostsFile=" + known, "-o", "StrictHostKeyChecking=yes",

@@ -282,7 +282,7 @@ func download(ctx context.Context, l Load, m *meter) error {
 	return over(ctx, l, m, openHTTP, func(h *oneConn) (int64, error) { return h.static(l.Size, rate, m) })
 }
 
-// upload sends a numbered stream and compares the digest that the guest found.
+// upload sends a numbered stream and compares the digest that the VM found.
 func upload(ctx context.Context, l Load, m *meter) error {
 	l.Size = cmp.Or(l.Size, 1<<20)
 	rate := l.Rate
@@ -335,8 +335,8 @@ func (s *source) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// fetch serves a page slowly from this host and lets the guest get it for us:
-// the guest's own connection is the one under test.
+// fetch serves a page slowly from this host and lets the VM get it for us:
+// the VM's own connection is the one under test.
 func fetch(ctx context.Context, l Load, m *meter) error {
 	l.Size = cmp.Or(l.Size, 256<<10)
 	l.Rate = cmp.Or(l.Rate, 64<<10)

@@ -9,7 +9,7 @@ import (
 )
 
 // askTime asks a time server n times, each time from another port and with the time of its own
-// clock, which no two copies of the guest read at the same moment (RFC 5905). It says nothing of
+// clock, which no two copies of the VM read at the same moment (RFC 5905). It says nothing of
 // the answers, which only one copy gets.
 func askTime(w http.ResponseWriter, r *http.Request) {
 	n, err := strconv.Atoi(r.URL.Query().Get("n"))

@@ -172,7 +172,7 @@ func checkScattered(f *os.File, q blockRequest) (int64, error) {
 	})
 }
 
-// writeBulk writes the same chunk again and again: an emulated guest would take longer to compute
+// writeBulk writes the same chunk again and again: an emulated VM would take longer to compute
 // new data than to write it.
 func writeBulk(f *os.File, q blockRequest) (int64, error) {
 	return q.size, withBuffer(bulkChunk, func(chunk []byte) (err error) {

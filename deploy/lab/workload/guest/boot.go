@@ -139,7 +139,7 @@ var sysctls = []struct{ key, value string }{
 
 // quietSysctls, which colod.network=usual leaves out, keep the machine from sending unasked: no
 // router solicitation, no duplicate address detection, and neighbours that are not probed again
-// every half minute at a moment that each guest draws by itself.
+// every half minute at a moment that each copy draws by itself.
 var quietSysctls = []struct{ key, value string }{
 	{"net/ipv4/neigh/default/base_reachable_time_ms", "86400000"},
 	{"net/ipv6/neigh/default/base_reachable_time_ms", "86400000"},

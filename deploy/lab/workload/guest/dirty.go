@@ -54,5 +54,5 @@ const (
 	DirtyWrong = "colod-guest: memory is wrong"
 )
 
-// dirtyPause is how long the guest rests between two passes over its memory.
+// dirtyPause is how long the VM rests between two passes over its memory.
 const dirtyPause = 20 * time.Millisecond

@@ -18,7 +18,7 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
-// The places in which the guest keeps files for its clients.
+// The places in which the VM keeps files for its clients.
 const (
 	InMemory = "memory"
 	OnDisk   = "disk"
@@ -35,7 +35,7 @@ const fileChunk = 128 << 10
 
 // fileStore offers the loads that change much memory: writing, receiving and reading large files.
 // A file whose name is a number holds that stream of package pattern, which does not compress and
-// is the same in both copies of the guest. So every byte can be checked without any other state.
+// is the same in both copies of the VM. So every byte can be checked without any other state.
 //
 //	POST   /files/PLACE/NUMBER?size=400m&rate=20m   write a file, at a rate per second
 //	POST   /files/PLACE/NUMBER?size=400m&differ=1   the same with other bytes in each copy; it fails the check
@@ -95,7 +95,7 @@ func generateFile(path string, r *http.Request) (int64, error) {
 	return storeFile(path, pattern.NewReader(stream, size, rate))
 }
 
-// differingReader returns bytes that the other copy of the guest does not have. Each read takes its
+// differingReader returns bytes that the other copy of the VM does not have. Each read takes its
 // stream from the clock, because a checkpoint gives both copies the same state of any generator.
 type differingReader struct {
 	size, rate, done int64
@@ -227,7 +227,7 @@ func compareFile(f io.ReaderAt, stream uint64) (size int64, err error) {
 	}
 }
 
-// guestFiles are the places of this guest.
+// guestFiles are the places of this VM.
 func guestFiles() fileStore {
 	s := fileStore{InMemory: filesDir}
 	if cmdline()["colod.disk"] != "" {

@@ -52,7 +52,7 @@ func TestFilesAreCheckedByteByByte(t *testing.T) {
 	}
 }
 
-// TestDifferingFilesShareNoChunk: two copies of a guest that get the same request write other
+// TestDifferingFilesShareNoChunk: two copies of a VM that get the same request write other
 // bytes.
 func TestDifferingFilesShareNoChunk(t *testing.T) {
 	const size = 2*fileChunk + 13

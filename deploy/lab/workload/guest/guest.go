@@ -1,10 +1,9 @@
-// Package guest is the program inside the lab's virtual machine: it brings the
-// machine up and offers the services that clients talk to. Two copies of it run
-// side by side in a protected pair, so what it sends depends on what it was
-// sent and on nothing else, except where a service exists to be different
-// (/random, /time, everything encrypted).
+// Package guest is the program inside the lab's VM: it brings the VM's system up and offers the
+// services that clients talk to. Two copies of it run side by side in a protected VM, so what it
+// sends depends on what it was sent and on nothing else, except where a service exists to be
+// different (/random, /time, everything encrypted).
 //
-// It runs in the guest only, started by busybox's init as "colod lab guest".
+// It runs in the VM only, started by busybox's init as "colod lab guest".
 package guest
 
 import (
@@ -30,24 +29,24 @@ const (
 	PortHTTPS = 443
 )
 
-// Service is one of the guest's services.
+// Service is one of the VM's services.
 type Service struct {
 	Name string `json:"name"`
 	Port int    `json:"port"`
 	Net  string `json:"net"` // "tcp" or "udp"
 }
 
-// Services are all services of the guest.
+// Services are all services of the VM.
 var Services = []Service{
 	{"echo", PortEcho, "tcp"}, {"echo", PortEcho, "udp"}, {"ssh", 22, "tcp"}, {"http", PortHTTP, "tcp"},
 	{"https", PortHTTPS, "tcp"}, {"iperf3", 5201, "tcp"}, {"redis", 6379, "tcp"},
 }
 
-// Ready is the line that the guest prints on its console when every service
+// Ready is the line that the VM prints on its console when every service
 // listens.
 const Ready = "colod-guest: ready"
 
-// Main brings the guest up and serves until it is told to end.
+// Main brings the VM up and serves until it is told to end.
 func Main() error {
 	if _, err := os.Stat("/lib/modules/order"); err != nil || os.Getppid() != 1 {
 		return errors.New("run guest program: this is not a lab guest (the lab runs this command inside its virtual machines)")
@@ -107,13 +106,13 @@ type daemon struct {
 
 var daemons = []daemon{
 	{"sshd", []string{"/usr/sbin/sshd", "-D", "-e"}, 22},
-	// With redis' ten looks a second at its own state, an idle guest wakes four times as often.
+	// With redis' ten looks a second at its own state, an idle VM wakes four times as often.
 	{"redis", []string{"/usr/bin/redis-server", "--port", "6379", "--bind", "0.0.0.0", "::", "--protected-mode", "no",
 		"--save", "", "--appendonly", "no", "--loglevel", "warning", "--hz", "1"}, 6379},
 	{"iperf3", []string{"/usr/bin/iperf3", "-s", "-p", "5201"}, 5201},
 }
 
-// dataDir is where the servers keep what they keep: in memory, or on the disk that the guest was
+// dataDir is where the servers keep what they keep: in memory, or on the disk that the VM was
 // given.
 const dataDir = "/data"
 
@@ -168,7 +167,7 @@ func (d daemon) await() {
 	}
 }
 
-// powerButton ends the guest in order when its power button is pressed
+// powerButton ends the VM in order when its power button is pressed
 // (ACPI, QEMU's system_powerdown).
 func powerButton() {
 	devs, _ := filepath.Glob("/dev/input/event*")

@@ -81,7 +81,7 @@ func handler() http.Handler {
 	})
 	mux.HandleFunc("GET /date", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Date", time.Now().UTC().Format(http.TimeFormat))
-		if r.URL.Query().Has("beside") { // a field that follows the date and that the other guest cannot say
+		if r.URL.Query().Has("beside") { // a field that follows the date and that the other copy cannot send
 			w.Header().Set("X-Beside", rand.Text())
 		}
 		text(w, "the date is in the header")
@@ -106,7 +106,7 @@ func handler() http.Handler {
 		text(w, "colod lab guest\n/static/SIZE /random?bytes=N /time /sleep/DURATION /upload /counter /date /cookie /json /touch /fetch?url=URL /ask-time?n=N&server=ADDRESS:PORT /job/NAME?n=N /files /blocks /watchdog /reseed /agent")
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// The clock would make every answer differ between the two guests.
+		// The clock would make every answer differ between the two copies.
 		w.Header()["Date"] = nil
 		mux.ServeHTTP(w, r)
 	})
@@ -161,11 +161,10 @@ func static(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// random answers with bytes that the other guest of a pair cannot produce:
-// the kernel's random numbers and the clock are in them. Straight after a
-// checkpoint both guests hold the same generator; the clock still differs. The
-// answer's digest is in a header, so that a client can tell a whole answer from
-// a mixture of two.
+// random answers with bytes that the other copy of the VM cannot produce: the kernel's random
+// numbers and the clock are in them. Straight after a checkpoint both copies hold the same
+// generator; the clock still differs. The answer's digest is in a header, so that a client can tell
+// a whole answer from a mixture of two.
 func random(w http.ResponseWriter, r *http.Request) {
 	n, err := ParseSize(r.URL.Query().Get("bytes"))
 	if err != nil || n > maxRandom {
@@ -188,7 +187,7 @@ func random(w http.ResponseWriter, r *http.Request) {
 }
 
 // reseed has the kernel mix the present moment into its random numbers, as it does by itself once a
-// minute. After a checkpoint, both copies of a guest draw the same ones until then.
+// minute. After a checkpoint, both copies of a VM draw the same ones until then.
 func reseed(w http.ResponseWriter, _ *http.Request) {
 	f, err := os.Open("/dev/urandom")
 	if err != nil {
@@ -204,7 +203,7 @@ func reseed(w http.ResponseWriter, _ *http.Request) {
 	text(w, "seeded")
 }
 
-// fetch opens a connection of the guest's own and hands its answer on.
+// fetch opens a connection of the VM's own and hands its answer on.
 func fetch(w http.ResponseWriter, r *http.Request) {
 	req, err := http.NewRequestWithContext(r.Context(), http.MethodGet, r.URL.Query().Get("url"), nil)
 	if err != nil {
@@ -227,7 +226,7 @@ func fetch(w http.ResponseWriter, r *http.Request) {
 	io.Copy(w, resp.Body)
 }
 
-// sleep answers when the guest's timers say that the time is over; the client knows whether it is.
+// sleep answers when the VM's timers say that the time is over; the client knows whether it is.
 func sleep(w http.ResponseWriter, r *http.Request) {
 	d, err := time.ParseDuration(r.PathValue("duration"))
 	if err != nil || d < 0 || d > time.Minute {

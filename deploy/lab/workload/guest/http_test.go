@@ -40,8 +40,7 @@ func TestStaticIsThePattern(t *testing.T) {
 	}
 }
 
-// Nothing in an answer may come from the clock, or the two guests would differ
-// in every one.
+// Nothing in an answer may come from the clock, or the two copies would differ in every answer.
 func TestAnswersHaveNoDate(t *testing.T) {
 	for _, path := range []string{"/", "/static/10", "/counter", "/time", "/random?bytes=1", "/nowhere", "/static/x"} {
 		srv := httptest.NewServer(handler())

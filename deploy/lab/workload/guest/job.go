@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// jobs are fixed amounts of work inside the guest, asked for with GET /job/NAME?n=N. The answer is
-// the same whoever did the work and however long it took, so that both guests of a pair say the
-// same; the client measures the time.
+// jobs are fixed amounts of work inside the VM, asked for with GET /job/NAME?n=N. The answer is the
+// same whoever did the work and however long it took, so that both copies of the VM send the same
+// bytes; the client measures the time.
 //
 // All but compile are the single tests of a system benchmark of the UnixBench kind, each bound by
 // one thing.
@@ -31,7 +31,7 @@ var jobs = map[string]func(n int) error{
 	"files":   filesJob,   // n files of 64 KiB written, read and removed, in memory
 }
 
-// maxJob bounds n: a request that would keep the guest for an hour is a mistake.
+// maxJob bounds n: a request that would keep the VM for an hour is a mistake.
 const maxJob = 10_000_000
 
 func job(w http.ResponseWriter, r *http.Request) {
@@ -78,7 +78,7 @@ func source() string {
 	return b.String()
 }
 
-// jobDir is where jobs keep their files; the guest's root is in memory.
+// jobDir is where jobs keep their files; the VM's root is in memory.
 const jobDir = "/tmp/job"
 
 func compileJob(n int) error {

@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestJobs: each job that needs nothing of the guest's own runs here too, and its answer does not
+// TestJobs: each job that needs nothing that only the VM has runs here too, and its answer does not
 // depend on who did it.
 func TestJobs(t *testing.T) {
 	srv := httptest.NewServer(handler())
@@ -27,7 +27,7 @@ func TestJobs(t *testing.T) {
 	}
 	for name := range jobs {
 		if name == "compile" || name == "files" {
-			continue // they write where only the guest may
+			continue // they write where only the VM may
 		}
 		if code, said := ask("/job/" + name + "?n=3"); code != http.StatusOK || said != fmt.Sprintf("%s 3 done\n", name) {
 			t.Errorf("job %s: %d %q", name, code, said)

@@ -7,9 +7,9 @@ import (
 )
 
 // scatter writes to pages that the clock chooses, in text MiB of memory, as "colod.scatter=MIB" on
-// the kernel's command line asks for. So the two copies of the guest write to different ones, and a
+// the kernel's command line asks for. So the two copies of the VM write to different pages, and a
 // checkpoint has to undo what the secondary has written. Each pass begins with a look at all of
-// them. A wrong one is told on the console, once.
+// them. A wrong page is reported on the console, once.
 func scatter(text string) {
 	mem := toChange(text)
 	if mem == nil {

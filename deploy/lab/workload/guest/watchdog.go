@@ -25,7 +25,7 @@ const (
 )
 
 // startWatchdog starts the machine's watchdog, which nobody feeds: what follows is what follows a
-// guest that hangs.
+// VM that hangs.
 func startWatchdog(w http.ResponseWriter, _ *http.Request) {
 	if err := armWatchdog(2 * time.Second); err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// Work is something that a guest can be kept busy with: it changes memory in the way of a kind of
+// Work is something that a VM can be kept busy with: it changes memory in the way of a kind of
 // program.
 type Work struct {
 	Name string // "colod.work=NAME" on the kernel's command line asks for it
 	What string
 	do   func(round func())
 
-	Software string // that package image has to add to the guest; "" = none
+	Software string // the software that package image has to add to the VM; "" = none
 }
 
 // Works are all of them.
@@ -32,7 +32,7 @@ var Works = []Work{
 	{Name: "compile", What: "a C compiler", do: compiling, Software: "gcc"},
 }
 
-// WorkBegins is what a guest says on its console when it has done its work once.
+// WorkBegins is what a VM prints on its console when it has done its work once.
 const WorkBegins = "colod-guest: works"
 
 // work does its work for ever.
@@ -51,7 +51,7 @@ func work(name string) {
 	})
 }
 
-// numbers are the same in each guest.
+// numbers are the same in each copy of the VM.
 func numbers() *rand.Rand { return rand.New(rand.NewPCG(1, 2)) }
 
 // hashing counts in a table of a million numbers, in no order.
@@ -99,7 +99,7 @@ func compressing(round func()) {
 	}
 }
 
-// storing sets 100,000 keys of the guest's redis, in no order, a hundred in each request.
+// storing sets 100,000 keys of the VM's redis, in no order, a hundred in each request.
 func storing(round func()) {
 	const keys, many = 100_000, 100
 	var c net.Conn

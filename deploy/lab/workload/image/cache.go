@@ -26,7 +26,7 @@ func CacheDir() (string, error) {
 // osRelease describes this machine's system (os-release(5)).
 var osRelease = "/etc/os-release"
 
-// distribution names the system whose packages a guest is made of, such as "debian-trixie". It is
+// distribution names the system whose packages a VM is made of, such as "debian-trixie". It is
 // part of the names in the cache, which outlives an upgrade and may be in a shared home directory.
 func distribution() string {
 	text, _ := os.ReadFile(osRelease) // os-release(5) has a default for a missing ID

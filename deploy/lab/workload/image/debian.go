@@ -15,6 +15,8 @@ import (
 	"strings"
 )
 
+// This file downloads Debian packages with their dependencies, and reads their files.
+
 // errNotOffered is the error for a package that apt's lists lack.
 var errNotOffered = errors.New("apt offers no package")
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 )
 
+// This file finds the shared libraries that a program needs among the files of packages.
+
 // libraryDirs is where the packages keep shared libraries, by preference.
 var libraryDirs = []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64", "/usr/lib"}
 

@@ -35,7 +35,7 @@ MaxSessions 100
 Subsystem sftp internal-sftp
 `
 
-// configuration adds the guest's own files: accounts, keys, server settings.
+// configuration adds the VM's own files: accounts, keys, server settings.
 // The halves of the keys that clients need go to dir.
 func (b Builder) configuration(c *cpioWriter, dir string, sshd []byte) error {
 	host, err := newKey()

@@ -1,15 +1,14 @@
-// Package image makes the lab's guest: a real Linux kernel with real servers,
+// Package image makes the lab's VM: a real Linux kernel with real servers,
 // put together from the packages of this machine's distribution (Debian, or one
 // that has apt too), which are downloaded into a cache and read there.
 // Nothing is installed on the machine, and no tool but apt-get, apt-cache and
 // dpkg-deb is used.
 //
-// The image is a kernel and an initial file system of two parts. The base holds
-// what comes from packages (drivers, busybox, sshd, redis, iperf3, a C compiler
-// and their libraries) together with keys made once; it is kept in the cache. The program
-// that brings the guest up is the running colod binary itself ("colod lab
-// guest"), appended as a second archive at every build, so that guest and host
-// are always of one version.
+// The image is a kernel and an initial file system of two parts. The base holds what comes from
+// packages (drivers, busybox, sshd, redis, iperf3, a C compiler and their libraries) together with
+// keys made once; it is kept in the cache. The program that brings the VM up is the running colod
+// binary itself ("colod lab guest"), appended as a second archive at every build, so that the VM
+// and the host always have the same version.
 package image
 
 import (
@@ -27,7 +26,7 @@ import (
 	"strings"
 )
 
-// The guest's addresses on the lab's client network.
+// The VM's addresses on the lab's client network.
 const (
 	GuestIPv4    = "192.0.2.10"
 	GuestIPv6    = "2001:db8::10"
@@ -39,24 +38,23 @@ const (
 // that an image cached by another version of colod is not taken for ours.
 const format = "7"
 
-// Image is a guest that QEMU can start.
+// Image is a VM that QEMU can start.
 type Image struct {
 	Kernel  string // path of the kernel
 	Initrd  string // path of the initial file system
 	Version string // the kernel's release, e.g. "6.1.0-56-cloud-amd64"
 	ID      string // changes with the content
 	SSHKey  string // path of the private key that root's account accepts
-	Known   string // path of a known_hosts file with the guest's host key
+	Known   string // path of a known_hosts file with the VM's ssh host key
 	CACert  string // path of the certificate that its HTTPS service shows
 }
 
-// Append returns the kernel's command line for a guest: a quiet console on the
-// first serial port, no address randomisation and no clock watchdog (both make
-// two guests less alike or wake them for nothing), no tests of the kernel's
-// ciphers (a sixth of an emulated boot), its addresses, and a seed for its
-// random numbers: an emulated machine has no other source at boot. Its root is a
-// ramfs, because a tmpfs may fill only half of the memory that kernel and archive
-// leave. Of 256 MiB that is 75 MB, about the size of Debian 13's files.
+// Append returns the kernel's command line for a VM: a quiet console on the first serial port, no
+// address randomisation and no clock watchdog (both make two copies less alike or wake them for
+// nothing), no tests of the kernel's ciphers (a sixth of an emulated boot), its addresses, and a
+// seed for its random numbers: an emulated machine has no other source at boot. Its root is a
+// ramfs, because a tmpfs may fill only half of the memory that kernel and archive leave. Of 256 MiB
+// that is 75 MB, about the size of Debian 13's files.
 func (i *Image) Append(seed []byte) string {
 	return strings.Join([]string{
 		"console=ttyS0", "quiet", "loglevel=4", "nokaslr", "panic=-1", "tsc=reliable", "no_timer_check",
@@ -71,7 +69,7 @@ func (i *Image) Append(seed []byte) string {
 // Builder makes images.
 type Builder struct {
 	Dir      string       // cache directory; CacheDir's by default
-	Program  string       // the colod binary that runs in the guest; this process's own by default
+	Program  string       // the colod binary that runs in the VM; this process's own by default
 	Progress func(string) // told of steps that take long; may be nil
 	InUse    []string     // initial file systems of labs that are up: they stay
 }
@@ -171,7 +169,7 @@ func modTime(name string) int64 {
 	return st.ModTime().UnixNano()
 }
 
-// staticProgram reads the guest's program and refuses one that would need the
+// staticProgram reads the VM's program and refuses one that would need the
 // C library of the machine it was built on.
 func staticProgram(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)
@@ -191,7 +189,7 @@ func staticProgram(name string) ([]byte, error) {
 }
 
 // strip cuts off what a 64-bit program does not load. Symbols and debugging information are a
-// third of a plain "go build", and would take the guest's memory twice while it starts.
+// third of a plain "go build", and would take the VM's memory twice while it starts.
 func strip(data []byte, f *elf.File) []byte {
 	const header = 64
 	end := uint64(header)

@@ -29,8 +29,8 @@ type driverList struct {
 	drivers []string
 }
 
-// driverLists are the guest's drivers, by the file in /lib/modules that lists them in loading
-// order. Every guest loads the first list, and each other one only if it has such a device.
+// driverLists are the VM's drivers, by the file in /lib/modules that lists them in loading
+// order. Every VM loads the first list, and each other one only if it has such a device.
 var driverLists = []driverList{
 	{"order", []string{"virtio_pci", "virtio_net", "virtio_blk", "button", "evdev", "pvpanic_mmio"}},
 	{"disk-order", []string{"ext4"}},
@@ -45,11 +45,11 @@ var (
 	foreignDrivers = regexp.MustCompile(`/(sound|gpu|media|wireless|ethernet|infiniband|iio|staging)/`)
 )
 
-// kernel is what the guest takes from a kernel's packages.
+// kernel is what the VM takes from a kernel's packages.
 type kernel struct {
 	release string
 	vmlinuz []byte
-	files   map[string][]byte // the guest's /lib/modules: drivers, and the lists of them
+	files   map[string][]byte // the VM's /lib/modules: drivers, and the lists of them
 }
 
 func (k *kernel) addDrivers(c *cpioWriter) {
@@ -90,7 +90,7 @@ func findKernel(ctx context.Context, dir string, lists []driverList, progress fu
 	return nil, fmt.Errorf("no kernel that apt offers here fits the VM: %w", errors.Join(unfit...))
 }
 
-// readKernel takes the kernel and the guest's drivers from the files of its packages.
+// readKernel takes the kernel and the VM's drivers from the files of its packages.
 func readKernel(ctx context.Context, tree map[string]file, lists []driverList) (*kernel, error) {
 	k := &kernel{files: map[string][]byte{}}
 	for _, name := range sortedKeys(tree) {
@@ -138,7 +138,7 @@ type driverResolver struct {
 	tree    map[string]file
 	paths   map[string]string // in tree, by the driver's name
 	builtIn map[string]bool
-	files   map[string][]byte // uncompressed, by the file's name in the guest
+	files   map[string][]byte // uncompressed, by the file's name in the VM
 	order   []string          // of files; each comes after those that it needs
 }
 

@@ -48,8 +48,8 @@ func newKey() (keyPair, error) {
 	}, nil
 }
 
-// certificate makes the self-signed certificate of the guest's HTTPS service,
-// valid for the addresses that a lab's guest can have and for its names.
+// certificate makes the self-signed certificate of the VM's HTTPS service,
+// valid for the addresses that a lab's VM can have and for its names.
 func (k keyPair) certificate() ([]byte, error) {
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
 	if err != nil {

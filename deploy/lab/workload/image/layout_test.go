@@ -143,7 +143,7 @@ func TestLayoutsOfDistributions(t *testing.T) {
 	const allModules = "virtio_ring.ko virtio.ko virtio_pci.ko failover.ko virtio_net.ko virtio_blk.ko button.ko evdev.ko pvpanic.ko pvpanic_mmio.ko"
 	const diskModules = "crc32c_generic.ko jbd2.ko ext4.ko"
 	vmlinuz := map[string]string{"/boot/vmlinuz-6.0": "kernel"}
-	cache := t.TempDir() // shared, so that each case fails if it gets the guest of the one before
+	cache := t.TempDir() // shared, so that each case fails if it gets the VM of the case before
 	for _, c := range []struct {
 		name        string
 		change      func(p map[string]testPackage)

@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// program is a program of the guest. Distributions differ in its package, name and directory.
+// program is a program of the VM. Distributions differ in its package, name and directory.
 type program struct {
-	path     string   // in the guest
+	path     string   // its path in the VM
 	packages []string // the first one that apt offers is taken
 	names    []string // of its file, in any directory of programs
 }
@@ -32,13 +32,13 @@ var programs = []program{
 	{"/usr/sbin/qemu-ga", []string{"qemu-guest-agent"}, []string{"qemu-ga"}},
 }
 
-// applets are the busybox commands that exist as links in the guest.
+// applets are the busybox commands that exist as links in the VM.
 var applets = strings.Fields(`sh ash cat ls seq sleep echo date ps top ip ping ping6 wc dd sha256sum md5sum mkdir rm cp mv
 	touch grep head tail tee true false yes stty uname uptime dmesg free kill killall poweroff reboot halt mount umount vi
 	less env id hostname nc wget sync stat tr cut awk sed sort test [ expr printf find netstat du df ln chmod usleep tty
 	init od cmp readlink basename dirname xargs which time timeout`)
 
-// bootApplets are those without which the guest cannot start or shut down.
+// bootApplets are the applets without which the VM cannot start or shut down.
 var bootApplets = []string{"init", "sh", "true", "reboot"}
 
 // sshdHelper matches the paths that are compiled into sshd of the programs that it starts for each
@@ -78,7 +78,7 @@ func (p program) find(tree map[string]file) (string, error) {
 }
 
 // collectPrograms returns the programs with their helpers and libraries, by their path in the
-// guest.
+// VM.
 func collectPrograms(tree map[string]file) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	var sources []string

@@ -22,7 +22,7 @@ const (
 
 var natDrivers = driverList{"nat-order", []string{"nf_tables", "nft_ct", "nft_chain_nat", "nft_masq"}}
 
-// routerInittab sets the router up before the guest's program starts. So it routes as soon as it
+// routerInittab sets the router up before the VM's program starts. So it routes as soon as it
 // serves, also after a reboot.
 const routerInittab = `::sysinit:/bin/sh /etc/router.sh
 ::respawn:/usr/sbin/dnsmasq --keep-in-foreground --conf-file=/etc/dnsmasq.conf
@@ -43,7 +43,7 @@ ip address add ` + RouterIPv6 + `/64 dev eth1
 `
 
 // routerRules drop invalid packets, as firewalls do. Otherwise such a packet would pass without
-// NAT, and be answered by a reset. Routed packets and the guest's web server are not tracked.
+// NAT, and be answered by a reset. Routed packets and the VM's web server are not tracked.
 const routerRules = `table inet router {
 	chain exempt {
 		type filter hook prerouting priority raw
@@ -72,7 +72,7 @@ const routerRules = `table inet router {
 // forwarderConfig makes dnsmasq pass all queries on to the lab's client.
 const forwarderConfig = "no-resolv\nno-hosts\nserver=192.0.2.1\nuser=root\ngroup=root\npid-file=\n"
 
-// MakeRouter writes to the file out the initial file system initrd of a guest that also routes
+// MakeRouter writes to the file out the initial file system initrd of a VM that also routes
 // between its first two cards, with NAT and a DNS forwarder. It returns the kernel for it.
 func (b Builder) MakeRouter(ctx context.Context, initrd, out string) (kernel string, err error) {
 	kernel, drivers, err := b.fetchRouterKernel(ctx)
@@ -103,7 +103,7 @@ func (b Builder) MakeRouter(ctx context.Context, initrd, out string) (kernel str
 }
 
 // fetchRouterKernel returns the path of a kernel and an archive of all its drivers, from the cache
-// if they are there. It cannot take the ordinary guest's kernel, whose package apt may have
+// if they are there. It cannot take the ordinary VM's kernel, whose package apt may have
 // replaced.
 func (b Builder) fetchRouterKernel(ctx context.Context) (kernel string, drivers []byte, err error) {
 	unlock, err := b.lockCache()

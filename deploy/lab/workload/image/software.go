@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// software is what only some guests have: programs of further Debian packages, in an archive that
+// software is what only some VMs have: programs of further Debian packages, in an archive that
 // follows the initial file system.
 type software struct {
 	packages []string // followed to the packages of a version ("gcc" to "gcc-12") and to libraries

@@ -1,4 +1,4 @@
-// Package pattern defines the bytes that the lab's guest and clients exchange,
+// Package pattern defines the bytes that the lab's VM and clients exchange,
 // so that each end can tell at every position which byte belongs there.
 package pattern
 
