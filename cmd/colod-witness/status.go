@@ -182,7 +182,7 @@ func (s *site) ask(ctx context.Context, cert tls.Certificate, st *state) error {
 const maxKeys = 10000
 
 // hostsOf finds the hosts in the keys PREFIX/nodes/HOST and PREFIX/alive/HOST, of which the second
-// one goes with the host.
+// one disappears when the host is lost.
 func hostsOf(keys []string) []host {
 	all := []host{}
 	for _, key := range keys {

@@ -1,5 +1,5 @@
 // Command colod keeps a virtual machine in service when its host dies: it
-// runs the daemon of a node, and is the operator's tool for it.
+// runs the daemon of a host, and is the operator's tool for it.
 package main
 
 import (
