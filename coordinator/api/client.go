@@ -24,9 +24,8 @@ import (
 // ErrUnreachable says that no daemon answers on the socket.
 var ErrUnreachable = errors.New("cannot connect to colod")
 
-// Client sends requests to a daemon over its API socket. A parameter called pair is the name of a
-// VM. If the daemon is silent for [SilenceLimit], each request and stream but HandOver ends with
-// [ErrLostContact].
+// Client sends requests to a daemon over its API socket. If the daemon is silent for
+// [SilenceLimit], each request and stream but HandOver ends with [ErrLostContact].
 type Client struct {
 	socket string
 	http   *http.Client

@@ -4,7 +4,7 @@ import (
 	"colod/compare/report"
 )
 
-// ReportStats is what GET /v1/VMs/{name}/reports/stats answers.
+// ReportStats is what GET /v1/pairs/{name}/reports/stats answers.
 type ReportStats struct {
 	Reports    report.Stats    `json:"reports"`
 	Tolerances []ToleranceUses `json:"tolerances"` // uses of each tolerance since colod started

@@ -19,7 +19,7 @@ type GuestSize struct {
 }
 
 // Differences returns one sentence for each size of the VM (memory, processors) that differs from
-// the configuration of the host called node.
+// the configuration of the given host.
 func (s *GuestSize) Differences(node string) []string {
 	if s == nil {
 		return nil

@@ -1,9 +1,9 @@
 // Package api is what programs exchange with a colod: the JSON types, and a client for its socket.
 //
 // The types are a stable interface: operators' scripts, the lab and the demo read them. So their
-// names keep older words than the manual's: a pair or guest is a VM, a node is a host, the speaker
-// is the primary, the standby is the secondary's host, and the arbiter is the witness. VMStatus
-// describes the QEMU process of one copy.
+// exported names keep older words than the manual's: a pair or guest is a VM, a node is a host, the
+// speaker is the primary, the standby is the secondary's host, the arbiter is the witness, and
+// VMStatus describes the QEMU process of one copy.
 //
 // The comments of the JSON types and their fields are the descriptions in
 // docs/reference/openapi.yaml.
