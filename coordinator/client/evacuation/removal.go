@@ -14,6 +14,9 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file removes a host from the site (colod host remove). It first moves the copies of the
+// host's VMs to other hosts.
+
 // SnapshotPatience is how long a removal waits until a VM's snapshots are copied. Tests change it.
 var SnapshotPatience = 30 * time.Minute
 

@@ -93,7 +93,7 @@ func setSnapshotPatience(t *testing.T, patience time.Duration) {
 }
 
 // TestRemovalDistrustsListOfUnprotectedVM: while a VM is copied again, its primary lists only its
-// own snapshots. One that only the secondary has must still hold the removal up.
+// own snapshots. A snapshot that only the secondary has must still hold the removal up.
 func TestRemovalDistrustsListOfUnprotectedVM(t *testing.T) {
 	setSnapshotPatience(t, 0)
 	var lists atomic.Uint64
