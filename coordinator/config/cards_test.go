@@ -19,8 +19,8 @@ func withCards(t *testing.T, text string) string {
 	return strings.Replace(good, oneCard, text, 1)
 }
 
-// TestCards: a VM with several network cards has each of them with its own settings; a list of one
-// is the same as network, also for hosts that know of no other.
+// TestCards: a VM with several network cards has its own settings for each card. A list of one card
+// is the same as the key network, also for hosts that know only that key.
 func TestCards(t *testing.T) {
 	c, err := Parse("x.yaml", []byte(withCards(t, `networks:
       - {bridge: br0, tap: vm0, mac: 52:54:00:12:34:56, pci: '03.0'}

@@ -1,10 +1,11 @@
 // Package config reads colod's configuration file.
 //
-// The file is strict YAML: an unknown key, a key given twice or a value of
-// the wrong kind is an error, and every error names file, line, column and
-// key, and says what to write instead. All problems are reported at once.
-// The package never changes the system and reads no file but the one it is
-// given; whether files named in it exist is for the daemon to find out.
+// The file is strict YAML: an unknown key, a key given twice or a value of the wrong kind is an
+// error, and every error names file, line, column and key, and says what to write instead. All
+// problems are reported at once. The package never changes the system and reads no file but the one
+// it is given; whether files named in it exist is for the daemon to find out. Like the keys, the
+// exported names keep older words than the manual's: a node is a host, a pair is a VM, and the
+// arbiter is the witness.
 package config
 
 import (
@@ -20,8 +21,7 @@ import (
 	"colod/internal/hardware"
 )
 
-// Config is one host's configuration. The keys and the Go names keep older words than the manual's:
-// a node is a host, a pair is a VM, and the arbiter is the witness.
+// Config is one host's configuration.
 //
 // The tags are the reference: doc is the sentence shown in the example, the
 // schema and the manual, default is the value of an absent key.
@@ -409,7 +409,7 @@ func absolute(dir string, paths ...*string) {
 	}
 }
 
-// Peers returns the names of the VM's hosts other than node, in the order of the list.
+// Peers returns the names of the VM's hosts other than the given host, in the order of the list.
 func (p *Pair) Peers(node string) []string {
 	var names []string
 	for _, n := range p.Nodes {
@@ -438,7 +438,7 @@ func (n PairNode) Addresses() []string {
 	return append([]string{n.Address}, n.Paths...)
 }
 
-// First reports whether node is the host that becomes the primary of a new VM.
+// First reports whether the given host becomes the primary of a new VM.
 func (p *Pair) First(node string) bool { return len(p.Nodes) > 0 && p.Nodes[0].Name == node }
 
 // HardwareAddr returns the card's MAC address. The configuration must have been checked.

@@ -387,7 +387,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzPair: a description that stands in etcd gives a VM that can be written again, or problems.
+// FuzzPair: any description that is stored in etcd yields either problems, or a VM that can be
+// encoded again.
 func FuzzPair(f *testing.F) {
 	c, err := Parse("x.yaml", []byte(good))
 	must.OK(f, err)

@@ -17,6 +17,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file decodes the YAML of a configuration into its Go types, and collects each problem with
+// its position in the file.
+
 // maxFile bounds the configuration file.
 const maxFile = 1 << 20
 

@@ -17,7 +17,8 @@ const added = `  - name: web1
       memory: 1024M
 `
 
-// TestAddPair: a VM comes and goes, and everything else that its user wrote stays as it is.
+// TestAddPair: a VM is added to a file and removed again, and everything else that the user wrote
+// there stays as it is.
 func TestAddPair(t *testing.T) {
 	const one = "name: guest1, nodes: [{name: a, address: \"198.51.100.1:7420\"}], network: {bridge: br0, tap: vm0}, vm: {memory: 256M}"
 	shifted := strings.ReplaceAll("\n"+added, "\n  ", "\n")[1:]

@@ -51,7 +51,7 @@ func (m *Mail) Used() bool { return len(m.To) > 0 }
 // Used reports whether there is an address.
 func (w *Webhook) Used() bool { return w.URL != "" }
 
-// Sender returns the address from which the host called node sends mail.
+// Sender returns the address from which the given host sends mail.
 func (m *Mail) Sender(node string) string {
 	switch {
 	case m.From != "":

@@ -11,7 +11,7 @@ type Problem struct {
 	// Line number, from 1; 0 if the problem has no place, as in an empty file.
 	Line   int    `json:"line"`
 	Column int    `json:"column"` // column number, from 1
-	Key    string `json:"key"`    // path of the key, such as VMs[0].vm.memory
+	Key    string `json:"key"`    // path of the key, such as pairs[0].vm.memory
 	What   string `json:"what"`   // what is wrong, with the value
 	Cure   string `json:"cure"`   // what to write instead
 }

@@ -19,7 +19,8 @@ func TestReleasedKeys(t *testing.T) {
 }
 
 // TestReleasedNodesReadPairs: a spare host of a release refuses a VM with a key that it does not
-// know. Of a file that the release could have, it is sent no others.
+// know. So if that release could read the configuration file, the spare is sent only keys that it
+// knows.
 func TestReleasedNodesReadPairs(t *testing.T) {
 	known, err := os.ReadFile("testdata/released.txt")
 	must.OK(t, err)

@@ -33,7 +33,7 @@ func TestPairTellsNoSecrets(t *testing.T) {
 }
 
 // TestForeignFile: arguments from another host reach no file but images, however the file is
-// written; those of ordinary VMs do.
+// written; the arguments of ordinary VMs are accepted.
 func TestForeignFile(t *testing.T) {
 	for _, args := range [][]string{
 		{"-rtc", "base=utc"},

@@ -10,8 +10,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestVLAN: a number is the VLAN of a VM that knows of none, a list is for one that tags its
-// frames; mistakes are named.
+// TestVLAN: a number is the VLAN of a VM that knows of no VLANs, and a list is for a VM that tags
+// its frames; mistakes are named.
 func TestVLAN(t *testing.T) {
 	with := func(vlan string) string {
 		return strings.Replace(good, "mac: 52:54:00:12:34:56", "mac: 52:54:00:12:34:56, vlan: "+vlan, 1)
