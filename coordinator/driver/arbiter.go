@@ -9,8 +9,8 @@ import (
 	"colod/coordinator/witness"
 )
 
-// This file carries out the pair machine's requests to the witness, which the code calls arbiter:
-// it reads and changes the VM's ownership record.
+// This file carries out the pair machine's requests to the witness: it reads and changes the VM's
+// ownership record.
 
 // AnnounceArbiter tells the pair machine that this host has moved to another witness. A protected
 // VM would not notice, because its ownership record is not being read.

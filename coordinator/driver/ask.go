@@ -9,7 +9,7 @@ import (
 )
 
 // This file passes requests, such as start, stop and switchover, to the pair machine, and returns
-// the machine's answer to the caller.
+// its answer to the caller.
 
 // requests holds the requests that the pair machine has not answered yet. Only the loop uses it.
 type requests struct {

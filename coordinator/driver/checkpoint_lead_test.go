@@ -38,7 +38,7 @@ func (p *countedPath) Cover(n uint64, at time.Time, done func(error)) {
 func runAhead(t *testing.T, a *testSide) (*runahead.Lead, *countedPath) {
 	lead, path := a.Sessions.shared.Load().findLead(), &countedPath{}
 	a.loop.call(func() { path.GuestPath, a.data = a.data, path })
-	if lead.Allow(true); !lead.Begin() { // as the relay would: these VMs send no state
+	if lead.Allow(true); !lead.Begin() { // as the relay would: these QEMUs send no state
 		t.Fatal("the primary does not run ahead")
 	}
 	ran := a.qemu.Load().ran.Load()
@@ -47,8 +47,8 @@ func runAhead(t *testing.T, a *testSide) (*runahead.Lead, *countedPath) {
 	return lead, path
 }
 
-// settle returns the machine's state when the loop has done what was posted, and what follows from
-// that.
+// settle returns the pair machine's state when the loop has done what was posted, and what follows
+// from that.
 func settle(a *testSide) (state pair.State) {
 	for range 4 {
 		a.loop.call(func() { state = a.loop.machine.State() })
@@ -175,7 +175,7 @@ func TestTakeoverWaitsForTheLoad(t *testing.T) {
 		d, s, vm := &Driver{}, protect(made), &loadingVM{states: c.states}
 		d.qemu.Store(&qemuHandle{VM: vm})
 		d.qemu.Load().hasLeftCOLO.Store(c.hasLeft)
-		for range 2 { // the machine tries again, when the first takeover may have stopped the VM
+		for range 2 { // the pair machine tries again, when the first takeover may have stopped the VM
 			if err := d.freeQEMU(s, true, func() {}); !errors.Is(err, c.want) || len(vm.left) > 0 {
 				t.Errorf("%s: %v, and COLO was left before %v", name, err, vm.left)
 			}

@@ -16,10 +16,6 @@
 //   - checkpoint_*.go time the checkpoints. checkpoint_early.go says how these files relate.
 //   - nodes.go chooses the host of a new secondary.
 //   - ask.go takes requests, view.go reports the status, and rest.go ends the driver.
-//
-// Many names in the code use older words: a pair or guest is a VM, a node is a host, the speaker is
-// the primary, and the arbiter is the witness. In platform.VM, [Driver.VM] and actions such as
-// pair.LaunchVM, "VM" means the QEMU process of one copy.
 package driver
 
 import (
@@ -623,7 +619,7 @@ func (d *Driver) Message(from, kind string, body []byte) {
 
 // sanitizeMessage returns a copy of another host's message whose strings are safe to print. These
 // strings end up in logs, in events and on terminals, and often contain text from QEMU or from the
-// guest.
+// VM.
 func sanitizeMessage(msg pair.Message) pair.Message {
 	m := reflect.New(reflect.TypeOf(msg)).Elem()
 	m.Set(reflect.ValueOf(msg))

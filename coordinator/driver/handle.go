@@ -22,10 +22,9 @@ import (
 // This file has the driver's handle of one QEMU process, with the commands and queries on it.
 // qemu.go launches and ends the process.
 //
-// STOP, RESUME, SHUTDOWN, MIGRATION and COLO_EXIT are events of QEMU's monitor (QMP). The embedded
-// platform.VM is the QEMU process, and not the VM as a whole. The pair machine (package pair)
-// decides what follows from the events. Supervision is the periodic check that QEMU still answers
-// (package supervise).
+// STOP, RESUME, SHUTDOWN, MIGRATION and COLO_EXIT are events of QEMU's monitor (QMP). The pair
+// machine (package pair) decides what follows from the events. Supervision is the periodic check
+// that QEMU still answers (package supervise).
 
 // qemuHandle is the QEMU that the driver has, together with the state of the goroutine that watches
 // it (the watcher).

@@ -27,7 +27,7 @@ func TestReservation(t *testing.T) {
 	expect(free)
 	a.reserved.make()
 	expect(free - need)
-	// the request waits for the machine
+	// the request waits for the pair machine
 	a.reserved.moved(pair.Moved{From: pair.Idle, To: pair.Standby})
 	expect(free - need)
 	a.reserved.moved(pair.Moved{From: pair.Standby, To: pair.Syncing, Role: pair.Secondary})

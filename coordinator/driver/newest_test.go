@@ -9,7 +9,7 @@ import (
 )
 
 // TestArbiterRestored: the witness is set back to a record that names another host, and colod is
-// restarted. The VM runs on.
+// restarted. The VM keeps running.
 func TestArbiterRestored(t *testing.T) {
 	p := newTestPair(t)
 	dir := t.TempDir()

@@ -20,9 +20,8 @@ import (
 	"colod/internal/util/statefile"
 )
 
-// This file has the driver's dealings with the site's other hosts, which the code calls nodes: the
-// choice of a host for a new secondary, and the Network interface. It also cleans up after a
-// deleted VM.
+// This file has the driver's dealings with the site's other hosts: the choice of a host for a new
+// secondary, and the Network interface. It also cleans up after a deleted VM.
 //
 // A spare is a host that may run a secondary although the VM's entry does not list it. The partner
 // is the host that last had the VM's other copy (partner.go).
@@ -32,8 +31,7 @@ import (
 //     VM (loop.go).
 //   - Facts are what a host reports about itself, such as its free memory and its QEMU (package
 //     placement).
-//   - In the ownership record, Speaker is the primary's host, and Standby the secondary's. A host
-//     in the state Standby has no copy of the VM.
+//   - A host in the state Standby has no copy of the VM.
 
 // factsWait is how long a host that has just started may take to find out what it can run. Until
 // then there is no known reason against that host, although the VM might not work there. After this

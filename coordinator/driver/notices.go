@@ -46,8 +46,8 @@ func (d *Driver) takeNotice(from string, body []byte) error {
 }
 
 // judgeVersions counts the attempts to copy the VM that one of the two QEMUs has ended. It must see
-// each event before the pair machine does, because the machine leaves Syncing at the first sign of
-// a failure.
+// each event before the pair machine does, because the pair machine leaves Syncing at the first
+// sign of a failure.
 func (d *Driver) judgeVersions(ev pair.Event) {
 	s := d.Sessions.present
 	var session, cause string

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file tracks the pauses of the VM: for the parts that wait until it runs again, and to hide
+// colod's own short pauses from the pair machine.
+
 // longestPause is longer than the pause of a checkpoint. A VM that is paused for longer was paused
 // on purpose, or hangs.
 const longestPause = time.Second

@@ -31,8 +31,7 @@ import (
 
 // This file carries out the pair machine's actions on QEMU. It adopts, launches and ends QEMU,
 // translates QEMU's events, starts the first copy to a secondary, triggers checkpoints, and makes
-// QEMU leave COLO when the other copy is gone. In the names of packages pair and platform, "VM"
-// means this QEMU process.
+// QEMU leave COLO when the other copy is gone.
 //
 // The functions here run on QEMU's worker unless they say otherwise.
 //
@@ -116,7 +115,7 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 		h.stopped = e.Time
 		h.paused.begin(e.Time)
 		// A checkpoint is about to overwrite a crashed secondary. The crash is forgotten before the
-		// load, so that no healthy guest is rebooted.
+		// load, so that no healthy VM is rebooted.
 		if !d.speaking.Load() && h.hasCrashed.Swap(false) {
 			d.revived.Add(1)
 			d.Crashes.Over()
@@ -171,7 +170,7 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 			}
 			d.supervision.Guest.Boots.Add(1)
 			d.clock.Forget()
-			d.clock.Loss.Set(0) // the guest boots, and reads the host's clock
+			d.clock.Loss.Set(0) // the VM boots, and reads the host's clock
 			d.Crashes.Over()
 			d.post(pair.GuestReset{VM: h.id, Reason: reason})
 		}
@@ -561,7 +560,7 @@ func (d *Driver) letQEMUGo(ctx context.Context) error {
 // agentShutdownTimeout is how long the guest agent may take to accept a request to shut down.
 const agentShutdownTimeout = time.Minute
 
-// powerDown asks the guest to shut down, by the power button and, where needed, by its agent.
+// powerDown asks the VM to shut down, by the power button and, where needed, by the guest agent.
 func (d *Driver) powerDown() {
 	h := d.qemu.Load()
 	if h == nil {

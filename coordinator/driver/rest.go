@@ -19,8 +19,7 @@ import (
 // Terms and names from other files:
 //   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
 //     VM (loop.go).
-//   - Speaker is the primary, and Solo means unprotected. In Promoting, this host is launching QEMU
-//     or taking over.
+//   - In Promoting, this host is launching QEMU or taking over.
 //   - The data path (d.data) carries the VM's network frames. It rewrites the TCP connections that
 //     survived a takeover, because the two copies numbered their bytes differently.
 //   - The VM's entry is its part of the configuration. The partner is the host of the VM's other

@@ -69,8 +69,8 @@ func rollable(t *testing.T, changes ...func(*config.Pair)) (a *testSide, has fun
 	}
 }
 
-// TestRollback: the VM is ended and started with the disks of the snapshot, and back again, also if
-// it was shut down.
+// TestRollback: the VM is shut down and started with the disks of the snapshot, and back again,
+// also if it was shut down.
 func TestRollback(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, has := rollable(t)
@@ -249,7 +249,8 @@ func (a *awayArbiter) Ready(ctx context.Context, pairs ...string) error {
 }
 
 // TestRollbackTooLate: while the snapshot is copied the VM moves to another host, or the witness
-// fails, without which it could not be started again. It is not ended, and keeps its disks.
+// fails, without which the VM could not be started again. The VM is not shut down, and keeps its
+// disks.
 func TestRollbackTooLate(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	refused := func(a *testSide, has func() string, meanwhile func()) {
@@ -322,8 +323,8 @@ func (b slowBackups) Backup(ctx context.Context, _ api.BackupRequest, _ platform
 	return ctx.Err()
 }
 
-// TestHostEndsWhileMemoryIsSaved: the VM has to be copied to another host then, which it cannot be
-// at the same time.
+// TestHostEndsWhileMemoryIsSaved: the VM has to be copied to another host then, which QEMU cannot
+// do while it saves the memory.
 func TestHostEndsWhileMemoryIsSaved(t *testing.T) {
 	a, _ := rollable(t)
 	slow := slowBackups{began: make(chan struct{})}

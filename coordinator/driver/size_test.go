@@ -78,7 +78,8 @@ func TestSizeFollows(t *testing.T) {
 	has("b has started the guest with its own size", other, "a", "b")
 }
 
-// TestPluggedProcessors: the copy of a VM that somebody has given more processors has as many.
+// TestPluggedProcessors: if somebody has given a running VM more processors, its secondary has as
+// many.
 func TestPluggedProcessors(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")

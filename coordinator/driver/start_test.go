@@ -61,7 +61,7 @@ func TestDeadSecondaryIsForgotten(t *testing.T) {
 	b.await("the end of the dead VM", func(st api.PairStatus) bool { return st.State == "stopped" && b.VM() == nil })
 }
 
-// A start on a host whose images are outdated because the VM runs on the other one is refused for
+// A start on a host whose images are outdated because the VM runs on the other host is refused for
 // that, and not with what to remove so that the outdated images are used.
 func TestStartBesideTheRunningGuest(t *testing.T) {
 	p := newTestPair(t)

@@ -11,8 +11,7 @@ import (
 // the pair machine's own reason dates from its last contact with the primary.
 func (v *view) explainLostPrimary() string {
 	rec := &v.record
-	// In the state Standby, this host has no copy. In the record, Speaker is the primary's host,
-	// and Standby the secondary's.
+	// In the state Standby, this host has no copy.
 	if v.state != pair.Standby || !rec.Exists() || rec.Ended || !v.down(rec.Speaker) {
 		return ""
 	}

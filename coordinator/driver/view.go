@@ -26,8 +26,8 @@ import (
 //     VM (loop.go).
 //   - A probe asks a part of the driver, and waits for at most viewLimit. Without an answer, it
 //     returns the last value and since when the part is silent (probe.go).
-//   - In the ownership record, Speaker is the primary's host, and Standby the secondary's. Ended
-//     says that the VM was shut down, deleted or released to run without colod.
+//   - In the ownership record, Ended says that the VM was shut down, deleted or released to run
+//     without colod.
 //   - A wish is a stored request to restart the VM (wish.go). A cancelled wish can also stand for a
 //     shutdown that the witness has not recorded.
 

@@ -33,8 +33,8 @@ type ofMonitor struct {
 func (v ofMonitor) Monitor() *qmp.Monitor { return v.q }
 func (v ofMonitor) Died() <-chan struct{} { return nil }
 
-// backedUp are the backups of a protected VM, as far as a fake monitor allows. QEMU ends at the
-// command dies. turns is held by whoever works on QEMU.
+// backedUp makes the backups of a protected VM, as far as a fake monitor allows. QEMU ends when it
+// gets the command named by dies. turns is held by whoever works on QEMU.
 func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait func()) {
 	need.Programs(t, "qemu-img")
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {

@@ -15,7 +15,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// withAgent are the backups of a VM that runs and has this agent; nil: it has none.
+// withAgent makes the backups of a running VM that has this guest agent, or none if the agent is
+// nil.
 func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 	var work sync.WaitGroup
 	return &Backups{
@@ -23,8 +24,8 @@ func withAgent(t *testing.T, a *agent.Client) (k *Backups, wait func()) {
 		Agent: func() *agent.Client { return a }, Stands: func() string { return "" }}, work.Wait
 }
 
-// TestFreeze: the VM's file systems are frozen for the snapshot and released after it, and what
-// keeps the agent from that is said.
+// TestFreeze: the VM's file systems are frozen for the snapshot and released after it, and whatever
+// keeps the guest agent from that is reported.
 func TestFreeze(t *testing.T) {
 	k, _ := withAgent(t, nil)
 	if _, why := k.freeze(t.Context()); !strings.Contains(why, "no guest agent") {
@@ -69,7 +70,7 @@ func TestFreeze(t *testing.T) {
 }
 
 // TestThawThatFails: an agent that does not thaw the VM's file systems is asked until it does, and
-// the supervision tells of it meanwhile.
+// the supervision reports the problem meanwhile.
 func TestThawThatFails(t *testing.T) {
 	var thaws atomic.Int32
 	mended := make(chan struct{})

@@ -94,7 +94,8 @@ func readAll(t *testing.T, s *sampler) {
 	}
 }
 
-// TestSamplerEstimatesChanges: in one piece or scattered, in a small VM and in a large one.
+// TestSamplerEstimatesChanges: the sampler estimates changed memory, whether it is in one piece or
+// scattered, in a small VM and in a large one.
 func TestSamplerEstimatesChanges(t *testing.T) {
 	for _, size := range []int64{256 * mib, 8 << 30} {
 		for _, stride := range []int64{1, 3, 97} {

@@ -50,7 +50,8 @@ func (p *openPlatform) OpenDataPath(_ *config.Pair, _ platform.Path, _ zerolog.L
 	return d, nil
 }
 
-// threeCards are the cards of a VM whose data paths the test has in its hands, and what they tell.
+// threeCards are the cards of a VM whose data paths the test controls, and the events that they
+// report.
 func threeCards(t *testing.T, role string) (cards *Cards, data []*openData, told *[]string) {
 	t.Helper()
 	p := &openPlatform{Platform: &platformtest.Platform{}, role: role}

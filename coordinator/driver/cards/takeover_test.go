@@ -143,7 +143,8 @@ func TestTakeoverOfTwoCards(t *testing.T) {
 		for i, n := range cfg.Networks {
 			device := fmt.Sprint("eth", i)
 			netnstest.NewVM(host, side.guest, netnstest.VMConfig{Tap: n.Tap, MAC: n.MAC, Device: device, Addrs: []string{fmt.Sprintf("198.18.%d.10/24", i)}})
-			// A guest that asks for the client's address does so when its own clock says so.
+			// A copy of the VM that asks for the client's address does so when its own clock says
+			// so.
 			must(side.guest.Netlink().NeighSet(&netlink.Neigh{
 				LinkIndex: side.guest.Device(device).Attrs().Index, State: netlink.NUD_PERMANENT,
 				IP: net.ParseIP(fmt.Sprintf("198.18.%d.1", i)), HardwareAddr: client.Device(device).Attrs().HardwareAddr,

@@ -93,8 +93,8 @@ func (g *slowGuest) answer(name string, args json.RawMessage) (any, error) {
 	return struct{}{}, nil
 }
 
-// kept has a guest's clock kept until the end of the test, and returns a way to wait for what is
-// said of it.
+// kept has a guest's clock kept until the end of the test, and returns a way to wait for the
+// clock's status.
 func kept(t *testing.T, answer agenttest.Agent, still func() bool) (c *Guest, await func(what string, cond func(*api.GuestClock) bool)) {
 	a := agent.New(agenttest.Serve(t, answer))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -133,8 +133,8 @@ func TestGuestClock(t *testing.T) {
 	}
 }
 
-// TestQuestionToPausedGuest: a question that was under way when the guest was paused is no reason
-// to say that its agent is missing.
+// TestQuestionToPausedGuest: a question that was under way when the VM was paused is no reason to
+// say that its agent is missing.
 func TestQuestionToPausedGuest(t *testing.T) {
 	g, paused := &slowGuest{exec: true}, atomic.Bool{}
 	c, await := kept(t, g.answer, paused.Load)
@@ -224,7 +224,7 @@ func TestAgentPrecedes(t *testing.T) {
 }
 
 // TestFrequentCorrections: a guest whose clock has to be set often gets a program that does it, and
-// needs no other then.
+// needs no other program then.
 func TestFrequentCorrections(t *testing.T) {
 	g := &slowGuest{exec: true, perl: true}
 	a := agent.New(agenttest.Serve(t, g.answer))

@@ -21,7 +21,7 @@ type timeClient struct {
 	lag       time.Duration
 }
 
-// asks has a copy of the guest ask for the time. No two questions are the same.
+// asks has one copy of the VM ask for the time. No two questions are the same.
 func (c *timeClient) asks(copied bool) {
 	if !c.service {
 		return
@@ -46,8 +46,8 @@ func (c *timeClient) asks(copied bool) {
 	out.Reset()
 }
 
-// checkpoints is how many the guest needs in that time. The output of its two copies is compared,
-// and its clock is kept.
+// checkpoints is how many checkpoints the VM needs in that time. The output of its two copies is
+// compared, and its clock is kept.
 func (c *timeClient) checkpoints(d time.Duration) (n int) {
 	const step, idle = time.Millisecond, 10 * time.Second
 	c.primary, c.secondary = compare.NewEngine(compare.Config{}), compare.NewDescriber(compare.Config{})
@@ -85,8 +85,8 @@ func (c *timeClient) checkpoints(d time.Duration) (n int) {
 	return n
 }
 
-// TestTimeService: a guest with a time service needs no more checkpoints than one without, however
-// long they take.
+// TestTimeService: a guest with a time service needs no more checkpoints than a guest without one,
+// however long the checkpoints take.
 func TestTimeService(t *testing.T) {
 	for _, pause := range []time.Duration{10, 35, 60, 120} {
 		without := (&timeClient{pause: pause * time.Millisecond}).checkpoints(10 * time.Minute)

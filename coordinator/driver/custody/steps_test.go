@@ -23,8 +23,8 @@ import (
 
 // These tests pin the steps of "A VM that runs without colod" in docs/dev/arbitration.md.
 
-// outsider is a VM whose process is only looked at, and the host on which it runs. It fits the
-// pair, and cannot be claimed.
+// outsider is a QEMU whose process is only inspected, and the host on which it runs. It fits the
+// VM's configuration, and cannot be claimed.
 type outsider struct {
 	platform.VM
 	platform.Adopter
@@ -66,7 +66,7 @@ func newCustody(t *testing.T, host *outsider) *Custody {
 	})
 }
 
-// The next colod knows of the VM, whenever this one dies.
+// The next colod knows of the VM, whenever this colod dies.
 func TestReleasedVMIsNotedFirst(t *testing.T) {
 	vm := newOutsider(t, os.Getpid())
 	c, isNoted := newCustody(t, vm), false

@@ -153,7 +153,7 @@ func TestRealStaleQueue(t *testing.T) {
 func TestRealQueueAfterReboot(t *testing.T) {
 	p := newRealPair(t)
 	p.resetter.NoteReboot()
-	// a machine that stalls does not miss the moment
+	// a test host that stalls does not miss the moment
 	p.resetter.rebooted = p.resetter.rebooted.Add(resetTimeout)
 	if p.startDriver(); p.isBroken() {
 		t.Error("the device is broken")

@@ -11,7 +11,7 @@ import (
 	"colod/qmp"
 )
 
-// machine sends its RESET event a moment after it has answered, as QEMU does.
+// machine is a fake QEMU that sends its RESET event a moment after it has answered, as QEMU does.
 type machine struct {
 	version  qmp.Version
 	resetter *DeviceResetter

@@ -15,8 +15,8 @@ import (
 	"colod/qmp/relay"
 )
 
-// TestCheckpointThatArrivedWhole: at a takeover in the middle of a checkpoint
-// the data path has to know from which state the VM goes on.
+// TestCheckpointThatArrivedWhole: at a takeover in the middle of a checkpoint the data path has to
+// know from which state the VM continues.
 func TestCheckpointThatArrivedWhole(t *testing.T) {
 	s, err := New("s-1", "b")
 	must.OK(t, err)
@@ -142,8 +142,8 @@ func TestStateAnswer(t *testing.T) {
 	}
 }
 
-// TestRememberedPages: what both hosts remember of the VM's memory goes by the VM that runs, which
-// may have another size than the configuration here says.
+// TestRememberedPages: what both hosts remember of the VM's memory follows the size of the VM that
+// runs, which may have another size than the configuration here says.
 func TestRememberedPages(t *testing.T) {
 	o := Streams{Pair: &config.Pair{VM: config.VM{Memory: 1 << 30}}}
 	if n := o.pages(&Session{Ctx: t.Context()}, 2<<30); n != 2<<30/16/4096 {

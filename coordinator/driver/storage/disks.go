@@ -15,12 +15,10 @@
 // checkpoint empties them, and a takeover commits them into the images. A "lease" is a saved time
 // up to which a change of an image counts as the VM's own, see [images.Lease].
 //
-// A "turn" is the right to work on QEMU between two checkpoints, see [platform.Turns]. Fields and
-// variables named VM or vm stand for the QEMU process here.
+// A "turn" is the right to work on QEMU between two checkpoints, see [platform.Turns].
 //
 // The "pair machine" is the state machine that decides what this host does with the VM (package
-// pair). Its ownership record names the primary's host as Speaker, and the secondary's as Standby.
-// Its state Solo means that the VM runs here unprotected.
+// pair).
 package storage
 
 import (

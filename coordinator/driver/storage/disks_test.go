@@ -238,7 +238,8 @@ func TestLateWordOfAFormerReplication(t *testing.T) {
 	}
 }
 
-// TestFailedWriteMovesTheVM, also if the machine hears first that QEMU has paused the VM for it.
+// TestFailedWriteMovesTheVM, also if the pair machine hears first that QEMU has paused the VM for
+// it.
 func TestFailedWriteMovesTheVM(t *testing.T) {
 	p := newTestPair()
 	k := p.disks(t, &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Kind: disk.Replicated}}})

@@ -78,7 +78,7 @@ type origin struct {
 
 func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{} }) }
 
-// findUncheckedOrigin returns the origin, unless a copy to the host node checks it. A third host
+// findUncheckedOrigin returns the origin, unless a copy to the given host checks it. A third host
 // inherits the origin with the disks, because that host may later overwrite the images of the host
 // that the origin names.
 func (k *Disks) findUncheckedOrigin(node string) origin {

@@ -59,7 +59,7 @@ func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Opti
 	}
 }
 
-// disks are those of a VM whose disks are described by l.
+// disks makes the Disks of a VM with the layout l.
 func (p *testPair) disks(t *testing.T, l *disk.Layout) *Disks {
 	k := &Disks{
 		Options: p.options(t, &config.Pair{Name: "g"}, ""), layout: l,
@@ -76,7 +76,8 @@ func newSession(name, with string) (s *Session, end func()) {
 	return &Session{Name: name, With: with, Ctx: ctx, Key: func(purpose string) [sha256.Size]byte { return sha256.Sum256([]byte(purpose)) }}, end
 }
 
-// protect makes this host the primary's of a protected VM, whose QEMU has the number it returns.
+// protect makes this host the primary's of a protected VM, and returns the pair machine's number
+// for its QEMU.
 func (p *testPair) protect(t *testing.T) (vm uint64) {
 	t.Helper()
 	m := pair.New(pair.Config{Pair: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})

@@ -23,12 +23,11 @@ import (
 // This file has the type for operators' requests, and two of them: the enlargement and the repair
 // of the disks.
 //
-// The pair machine (package pair) decides what this host does with the VM. Its role Speaker is the
-// primary, and its state Solo is unprotected. OpAlone asks it to end the secondary, and OpProtect
-// to make a new one. r.known() has the findings: Node is the host whose images are damaged, and
-// Unknown is set if that cannot be told (verify.go). Images are "unchecked" if they may have
-// changed while the VM was off (doubt.go). A host "keeps" its images by renaming them before it
-// receives a copy (package images).
+// The pair machine (package pair) decides what this host does with the VM. OpAlone asks it to end
+// the secondary, and OpProtect to make a new one. r.known() has the findings: Node is the host
+// whose images are damaged, and Unknown is set if that cannot be told (verify.go). Images are
+// "unchecked" if they may have changed while the VM was off (doubt.go). A host "keeps" its images
+// by renaming them before it receives a copy (package images).
 
 // Requests carries out what operators ask of a VM's disks. For a VM without disks it refuses all
 // requests.
@@ -58,7 +57,7 @@ type RequestOptions struct {
 	Where func() (state pair.State, role pair.Role, why string)
 	// Record returns the ownership record as the pair machine knows it.
 	Record func() arbiter.Record
-	// Arbiter returns why the witness would not let that record be changed now.
+	// Arbiter returns why the witness would not let the ownership record be changed now.
 	Arbiter func(context.Context) error
 	// Released returns an error if a QEMU that colod has let go still runs the VM here.
 	Released func() error
@@ -245,7 +244,7 @@ func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() 
 	return err
 }
 
-// Keeps reports what the host node is to do with its images when the disks here are copied there.
+// Keeps reports what the given host is to do with its images when the disks here are copied there.
 // The driver calls it for each request for a secondary.
 //   - former says that the images there may be better than those here. That host then keeps its
 //     images after the copy too (images.Copy.Keep).

@@ -10,7 +10,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Without the witness the VM could not be started again. It may go while the snapshot is copied.
+// Without the witness the VM could not be started again. The witness may fail while the snapshot is
+// copied.
 func TestNoShutdownForARollbackWithoutTheWitness(t *testing.T) {
 	away := errors.New("the witness does not answer")
 	r := &Requests{Disks: savedNode(t, "a")}

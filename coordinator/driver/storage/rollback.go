@@ -40,9 +40,9 @@ import (
 //
 // Requests (requests.go) has the functions that reach the rest of colod. Where returns the state of
 // the pair machine, which decides what this host does with the VM. Record returns the ownership
-// record, whose Speaker is the primary's host, and whose Ended says that the VM was shut down.
-// Released and Arbiter are checks: they fail if a QEMU runs the VM here without colod, or if the
-// witness would not let that record be changed. The parameter tell reports progress to the caller.
+// record, whose Ended says that the VM was shut down. Released and Arbiter are checks: they fail if
+// a QEMU runs the VM here without colod, or if the witness would not let that record be changed.
+// The parameter tell reports progress to the caller.
 
 // Rollback gives the VM the disks of a snapshot. If the snapshot includes the memory, the VM
 // resumes from that, unless req asks for a boot. The result is the snapshot that the VM's present

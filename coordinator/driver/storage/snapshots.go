@@ -24,8 +24,7 @@ import (
 //
 // "Saved" in a name means a snapshot, as in [disk.Saved]. An api.BackupSnapshot is something else:
 // QEMU's temporary view of the disks at one moment, from which the copy is read. The lock "saving"
-// admits one operation on the VM's snapshots at a time. pair.Speaker means the primary, and the
-// ownership record's Speaker is the primary's host.
+// admits one operation on the VM's snapshots at a time.
 
 // errSnapshotBusy refuses a second operation on a VM's snapshots while one is under way.
 var errSnapshotBusy = errors.New("another snapshot operation on this VM is under way: wait until it has ended, see colod status")

@@ -26,9 +26,9 @@ import (
 //
 // A comparison cannot tell which of two differing images is the right one. Its result names the
 // secondary's as "damaged", because the VM runs on the primary's. The pair machine, which decides
-// what this host does with the VM (package pair), is informed of each change. pair.Speaker is its
-// name for the primary. A session is one period of replication with another host (session.go), and
-// k.Book has the records of the images that other hosts see (package images).
+// what this host does with the VM (package pair), is informed of each change. A session is one
+// period of replication with another host (session.go), and k.Book has the records of the images
+// that other hosts see (package images).
 
 // findings are what verifications have found. They outlive colod.
 type findings struct {
@@ -55,7 +55,8 @@ type findings struct {
 	Origin origin `json:"origin,omitzero"`
 }
 
-// damaged notes which host's images are damaged, and how they differ. With node "", none are.
+// damaged notes which host's images are damaged, and how they differ. If host is "", no images are
+// damaged.
 func (f *findings) damaged(node, how string) { f.Node, f.How, f.With, f.Unknown = node, how, "", "" }
 
 // differ notes that the images of two hosts differ.
@@ -99,7 +100,7 @@ func (f *findings) follow(self, primary string, s pair.Status) {
 	}
 }
 
-// worse reports whether the images of the host node are the damaged ones, or it is unknown whose
+// worse reports whether the images of the given host are the damaged ones, or it is unknown whose
 // are. A copy from that host must then not overwrite the other host's images.
 func (f *findings) worse(node string) bool { return f.Node == node || f.Unknown != "" }
 

@@ -121,8 +121,8 @@ func TestDue(t *testing.T) {
 	}
 }
 
-// A VM without any setting, and without a comparison so far, gets one. It waits while this host
-// compares another VM's disks as the secondary's host.
+// A VM without any setting, and without a comparison so far, gets a regular comparison of its
+// disks. That comparison waits while this host compares another VM's disks as the secondary's host.
 func TestComparisonNeedsNoSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Requests{Disks: savedNode(t, "a")}

@@ -7,6 +7,9 @@ import (
 	"colod/coordinator/health/metrics"
 )
 
+// This file has the metrics of the supervision, which are counted by the kind of the supervised
+// part.
+
 // partKinds are the kinds of supervised part, as the metrics name them.
 var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", partPace, "path", PartProxy, "run_dir", "setup", PartStateDir, PartStorage, "vm"}
 

@@ -16,6 +16,8 @@ import (
 	"colod/qmp"
 )
 
+// This file watches the operating system inside the VM, by its watchdog device and its guest agent.
+
 // guestBite is how long Look reports that the guest's watchdog has expired.
 const guestBite = time.Minute
 
@@ -26,7 +28,7 @@ const maxAgentReply = 64 << 10
 // device has expired recently. A takeover cannot fix a guest that hangs, because both copies behave
 // the same. So such a problem is only reported.
 type GuestWatch struct {
-	Boots atomic.Uint64 // starts and resets of the guest since colod started
+	Boots atomic.Uint64 // starts and resets of the VM since colod started
 
 	mu     sync.Mutex // guards the fields below
 	bitten time.Time  // when the watchdog last expired; zero if it never has

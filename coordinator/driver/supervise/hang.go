@@ -237,8 +237,8 @@ const (
 	silenceUnanswered     = 10
 	silenceUnansweredTime = 10 * time.Second
 
-	// bootTime is how long a guest counts as booting after its start. It then sends a few frames,
-	// at times that depend on its speed. The secondary may be late with each of them, and every
+	// bootTime is how long a VM counts as booting after its start. It then sends a few frames, at
+	// times that depend on its speed. The secondary may be late with each of them, and every
 	// resulting checkpoint delays it again.
 	bootTime = time.Minute
 )
@@ -260,14 +260,14 @@ type Outputs struct {
 // DeafJudge decides whether the secondary has stopped sending. That is so if several checkpoints in
 // a row were caused by its missing output, and it has sent nothing after any of them, while the
 // primary kept sending. Checkpoints of other causes also count if output had waited before them,
-// but more of them are needed. Nothing is decided while the guest boots. The judge is pure.
+// but more of them are needed. Nothing is decided while the VM boots. The judge is pure.
 type DeafJudge struct {
 	last     Outputs       // the counters at the last call of Look
 	row      uint64        // growth of Silences since the secondary last sent a frame
 	waits    uint64        // growth of Unanswered since then
 	since    time.Duration // when the first of these checkpoints was seen
 	released uint64        // Outputs.Said just before that
-	booted   time.Duration // the time until which the guest counts as booting
+	booted   time.Duration // the time until which the VM counts as booting
 }
 
 // Look takes the counters at a check, and reports whether the secondary has stopped sending.
@@ -279,8 +279,8 @@ func (j *DeafJudge) Look(now time.Duration, o Outputs) (reason string, isSilent 
 		j.booted = now + bootTime
 	}
 	restarted := o.Session != last.Session || o.Silences < last.Silences || o.Unanswered < last.Unanswered
-	// Counting begins again while the guest boots, without a session, with new counters, and
-	// whenever the secondary has sent a frame.
+	// Counting begins again while the VM boots, without a session, with new counters, and whenever
+	// the secondary has sent a frame.
 	if now < j.booted || o.Session == "" || restarted || o.Heard != last.Heard {
 		j.row, j.waits = 0, 0
 		return "", false

@@ -37,10 +37,10 @@ type qemuWatch struct {
 	fail    func(error)               // fails the part partPace, which shows the verdict
 }
 
-// WatchVM checks whether the QEMU vm hangs or is held back, until the returned function is called.
-// waits reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it
-// depends on the other host. hung receives the reason for a hang. PairOptions.HeldBack receives
-// the verdict on a slow part.
+// WatchVM checks whether a QEMU hangs or is held back, until the returned function is called. waits
+// reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it depends
+// on the other host. hung receives the reason for a hang. PairOptions.HeldBack receives the verdict
+// on a slow part.
 func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
 	if p.by == nil {
 		return func() {}

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// epochs runs a controller for a time. cost is what a checkpoint takes after the VM has run for so
-// long; the VM talks as it says. It returns the number of checkpoints and the dearest one.
+// epochs runs a controller for a time. cost is what a checkpoint takes after the VM has run for a
+// given time. The caller says when the VM talks. It returns the number of checkpoints and the cost
+// of the most expensive one.
 func epochs(c *Controller, d time.Duration, cost func(ran time.Duration) time.Duration, talks func(now time.Duration) bool) (n int, dearest time.Duration) {
 	for now := time.Duration(0); now < d; n++ {
 		dec := c.Decision()
@@ -24,8 +25,8 @@ func epochs(c *Controller, d time.Duration, cost func(ran time.Duration) time.Du
 	return n, dearest
 }
 
-// TestQuietGuests: a VM that does not talk is stopped about once a second, one that does is not
-// treated differently.
+// TestQuietGuests: a VM that does not talk is paused about once a second, and a VM that talks keeps
+// its usual interval.
 func TestQuietGuests(t *testing.T) {
 	const ms = time.Millisecond
 	flat := func(time.Duration) time.Duration { return 4 * ms }

@@ -125,7 +125,7 @@ func TestRewritingGuestIsLeftAlone(t *testing.T) {
 }
 
 // TestSlowHostKeepsRunning: where even an empty checkpoint breaks the bound, the VM is not buried
-// in them.
+// in checkpoints.
 func TestSlowHostKeepsRunning(t *testing.T) {
 	for _, set := range []float64{0.5, 3, 8} {
 		c, s := New(defaults), site{fixed: 400 * ms, wire: 20 * mib, rate: 20 * mib, set: set * mib}

@@ -151,7 +151,7 @@ func (m *machine) sampleHeap(l load, changed float64) (fresh, again float64) {
 	return fresh, again
 }
 
-// hosts are pairs of them, from quiet to overloaded.
+// hosts are the conditions of a VM's two hosts, from quiet to overloaded.
 var hosts = []struct {
 	fixed time.Duration
 	wire  float64
@@ -222,7 +222,7 @@ func TestAffordableHeapsKeepTheirBound(t *testing.T) {
 	}
 }
 
-// TestBurstsGetShortPauses: a VM that has been quiet has saved up for them.
+// TestBurstsGetShortPauses: a VM that has been quiet has saved up for short pauses.
 func TestBurstsGetShortPauses(t *testing.T) {
 	m, burst := newMachine(defaults, 3*ms, 112), load{heap: 32, heapRate: 100}
 	for range 10 {
@@ -329,7 +329,7 @@ func TestLoadsThatChange(t *testing.T) {
 	}
 }
 
-// TestRunningAhead: the VM loses no more than the limit, or than one that waits for each
+// TestRunningAhead: the VM loses no more than the limit, or than a VM that waits for each
 // checkpoint. Its clients wait no longer, also if it changes memory faster than the wire carries
 // it.
 func TestRunningAhead(t *testing.T) {

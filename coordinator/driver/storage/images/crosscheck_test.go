@@ -30,7 +30,7 @@ func (h *host) moveImage(to string) {
 
 func (h *host) rebootHost() { h.restart(); h.Book.boot = rand.Text() }
 
-// scene is a VM that has continued on a, and the copy that b is about to get.
+// scene is a VM that has continued on host a, and the copy that host b is about to get.
 type scene struct {
 	a, b *host
 	Copy

@@ -180,8 +180,8 @@ func TestAncestorIsOverwritten(t *testing.T) {
 	b.expectKept()
 }
 
-// TestNoNoteCostsData: b has run the VM alone, and a is started from its older disk by force. Each
-// note of b is lost or old, at each moment of the copy.
+// TestNoNoteCostsData: host b has run the VM unprotected, and the VM is started by force from host
+// a's older disk. Each note of host b is lost or old, at each moment of the copy.
 func TestNoNoteCostsData(t *testing.T) {
 	for _, file := range []string{"files.json", "ledger.json", "history"} {
 		for _, damage := range []string{"absent", "empty", "old", "of a copy", "of a running copy"} {
@@ -235,7 +235,7 @@ func TestNoNoteCostsData(t *testing.T) {
 	}
 }
 
-// TestSourceIsNotWhatItWas: the VM boots on a from an image that something has changed.
+// TestSourceIsNotWhatItWas: the VM boots on host a from an image that something has changed.
 func TestSourceIsNotWhatItWas(t *testing.T) {
 	for name, change := range map[string]func(a *host){
 		"restored by tar": func(a *host) { a.write("new", "old"); must.OK(t, os.Rename(a.path("new"), a.path("system"))) },
@@ -382,8 +382,8 @@ func TestSpoiledImageStartsNothing(t *testing.T) {
 	}
 }
 
-// TestPowerCutOfTheOnlyHost: b has run the VM alone. Its lease tells whether a has to keep its
-// image.
+// TestPowerCutOfTheOnlyHost: host b has run the VM unprotected. Its lease tells whether host a has
+// to keep its image.
 func TestPowerCutOfTheOnlyHost(t *testing.T) {
 	was := sinceBoot
 	t.Cleanup(func() { sinceBoot = was })
@@ -603,8 +603,8 @@ func TestHalfACopyIsKeptWithItsOtherDisks(t *testing.T) {
 	}
 }
 
-// TestDifferenceOutlivesItsFinder: the images of a and b differ, and the VM goes from a to c while
-// b is away.
+// TestDifferenceOutlivesItsFinder: the images of hosts a and b differ, and the VM moves from host a
+// to host c while host b is unreachable.
 func TestDifferenceOutlivesItsFinder(t *testing.T) {
 	a, b := newPair(t, "system")
 	c := newHost(t, "c", "system")

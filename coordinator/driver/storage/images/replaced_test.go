@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// rollBack gives a's VM older data, and copies that to a host that then lacks the snapshot of the
-// replaced disks.
+// rollBack gives the VM on host a older data, and copies that to a host that then lacks the
+// snapshot of the replaced disks.
 func rollBack(a, to *host) {
 	a.NoteLeft()
 	a.write("system", "rolled back")

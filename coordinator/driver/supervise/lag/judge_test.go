@@ -11,7 +11,7 @@ import (
 // round is what one answer to a client takes, in ms and in this order.
 type round struct {
 	write, flush int // waits for the other host's disk
-	work         int // of the VM, also its waits for its own disk
+	work         int // the working time of the VM, including its waits for its own disk
 	output       int // wait for the secondary's answer beyond the fair time
 	own, other   int // turns of a checkpoint; there is none without the latter
 
