@@ -7,6 +7,9 @@ import (
 	"colod/coordinator/health/metrics"
 )
 
+// This file is the table of all alerts. The rules for Prometheus and the daemon's own findings both
+// come from it.
+
 // perHost are the labels in which the hosts of one VM may differ. Rules aggregate without these
 // labels, and never by a list of labels, because any other label may be an operator's, such as
 // site, and tell VMs apart.

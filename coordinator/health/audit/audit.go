@@ -86,7 +86,7 @@ func (a *Log) add(e api.AuditEntry) error {
 // maxAuditLine is longer than any entry.
 const maxAuditLine = 256 << 10
 
-// Last returns the last n entries. If pair names a VM, only that VM's entries count. Lines that are
+// Last returns the last n entries. If a VM is named, only that VM's entries count. Lines that are
 // not entries, such as a line that a crash cut short, are left out.
 func (a *Log) Last(n int, pair string) ([]api.AuditEntry, error) {
 	f, err := os.Open(a.path)

@@ -15,9 +15,8 @@ import (
 //
 // Each fact has one author: the host that runs the VM afterwards, or that ran it last.
 //
-// The pair machine (package pair) decides what this host does with the VM. In its names, Speaker is
-// the primary, a record's Standby is the secondary's host, and Solo is unprotected. A host becomes
-// an unprotected primary in three states: Claiming (it asks the witness for the ownership record),
+// The pair machine (package pair) decides what this host does with the VM. A host becomes an
+// unprotected primary in three states: Claiming (it asks the witness for the ownership record),
 // Promoting, and Solo. This file calls that a "change". A session is the life of one secondary, and
 // the partner is the other host of that session.
 

@@ -11,8 +11,8 @@ import (
 	"colod/coordinator/witness"
 )
 
-// testSite is two machines with their narrators. A copy from a to b begins, and never ends by
-// itself.
+// testSite is two pair machines with their narrators. A copy from host a to host b begins, and
+// never ends by itself.
 type testSite struct {
 	t      *testing.T
 	hosts  map[string]*testHost

@@ -17,6 +17,8 @@ import (
 	"colod/internal/util/loghist"
 )
 
+// This file turns snapshots of a host and its VMs into metrics, and serves them to Prometheus.
+
 // Source takes a snapshot; it is called for each scrape.
 type Source func() Snapshot
 

@@ -10,6 +10,8 @@ import (
 	"colod/coordinator/config"
 )
 
+// This file finds the name with which this host greets a mail server.
+
 // hostname returns the kernel's host name. Tests replace it.
 var hostname = os.Hostname
 

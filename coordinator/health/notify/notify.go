@@ -24,8 +24,8 @@ import (
 
 // This file is the Notifier, which queues messages and retries them. Core (core.go) decides which
 // messages about VMs are due, and alertTracker (alerts.go) does so for alerts. A finding is an
-// alert's condition that holds now (package alerts). A Guest is a VM as this host sees it, and a
-// verdict is the VM's state as colod status shows it. A way is mail, the webhook or a command.
+// alert's condition that holds now (package alerts). A verdict is the VM's state as colod status
+// shows it. A way is mail, the webhook or a command.
 
 // Limits of the queue of messages, and of the pause between two attempts.
 const (

@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// This file combines the timeline's entries of several hosts into the entries that people read.
+
 // sameChange is the time within which the hosts notice one change of a host or of the witness.
 const sameChange = 30 * time.Second
 

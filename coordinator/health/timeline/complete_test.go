@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestCompleteNight: both hosts miss the witness. Then a dies with the VM, and later both hosts do.
+// TestCompleteNight: both hosts miss the witness. Then host a dies with the VM, and later both
+// hosts do.
 func TestCompleteNight(t *testing.T) {
 	var all []Entry
 	add := func(second int, author string, f Fact) {
