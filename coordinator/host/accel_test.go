@@ -19,7 +19,7 @@ func testChoice(t *testing.T) *accelChoice {
 }
 
 // TestKVMComesLate: a host that boots may load KVM after colod has started. Its VMs are not
-// emulated for that, and a failure of the time without KVM counts no more.
+// emulated for that, and a failed test from the time without KVM is forgotten.
 func TestKVMComesLate(t *testing.T) {
 	a, asked, boots := testChoice(t), 0, false
 	a.device = func() bool { asked++; return asked > 3 }

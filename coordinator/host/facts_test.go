@@ -50,7 +50,8 @@ func TestFactsFollowTheHost(t *testing.T) {
 	}
 }
 
-// TestUselessKVMIsNotAnnounced: a host does not wait for its first VM to find that out.
+// TestUselessKVMIsNotAnnounced: a host does not wait for its first VM to find out that its KVM does
+// not work.
 func TestUselessKVMIsNotAnnounced(t *testing.T) {
 	h := &Host{accel: newAccelChoice(t.TempDir())}
 	if f := h.Facts(t.Context(), "/bin/false"); slices.Contains(f.Accel, "kvm") != (kvmprobe.Check() == nil) {

@@ -249,8 +249,8 @@ func loadState(ctx context.Context, vm *qmp.VM, path string) error {
 	return errors.Join(err, vm.Remove(), vm.Close())
 }
 
-// hostQEMU is a real QEMU process as a platform.VM. It manages the priorities of QEMU's threads,
-// and delivers QEMU's events on a plain channel.
+// hostQEMU is a real QEMU process that implements platform.VM. It manages the priorities of QEMU's
+// threads, and delivers QEMU's events on a plain channel.
 type hostQEMU struct {
 	*qmp.VM
 	threads *qemuThreads

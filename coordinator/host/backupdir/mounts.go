@@ -9,6 +9,8 @@ import (
 	"colod/internal/util/realpath"
 )
 
+// This file reads which file systems are mounted, and which ones /etc/fstab lists.
+
 // mount is a line of /proc/self/mountinfo, see proc_pid_mountinfo(5).
 type mount struct {
 	id, parent, device string

@@ -34,8 +34,8 @@ func TestFingerprintDisks(t *testing.T) {
 	}
 }
 
-// TestDiskOnBlockDevice: a VM that somebody else starts gets the driver for block devices too. QEMU
-// refuses them as files.
+// TestDiskOnBlockDevice: a QEMU that another program starts gets the driver for block devices too.
+// QEMU refuses them as files.
 func TestDiskOnBlockDevice(t *testing.T) {
 	need.Root(t)
 	path := filepath.Join(t.TempDir(), "device")

@@ -11,8 +11,8 @@ import (
 	"colod/internal/util/statefile"
 )
 
-// TestNextSize: what a host gives the VM after a row of things that it has seen. Numbers are GiB of
-// memory, and processors alike.
+// TestNextSize: what a host gives the VM after a series of starts and changes of its configuration.
+// Numbers are GiB of memory, and processors alike.
 func TestNextSize(t *testing.T) {
 	type step struct {
 		// own: the configuration was read; started: here; on: it runs on another host; found: it

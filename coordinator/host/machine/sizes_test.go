@@ -26,7 +26,8 @@ func TestSizeAgreed(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what string
-		// MiB of the running VM, and in the configurations of its host and the other one
+		// memory in MiB: of the running VM, and in the configurations of its host and of the other
+		// host
 		now  int64
 		a, b config.Size
 	}{

@@ -8,7 +8,7 @@ import (
 	"colod/qmp"
 )
 
-// Adopter takes over VMs that another program has started.
+// Adopter takes over QEMUs that another program has started.
 type Adopter interface {
 	// TakePath is OpenPath for the tap of a running VM. The tap may be a port of the VM's bridge.
 	TakePath(p *config.Pair) (Path, error)

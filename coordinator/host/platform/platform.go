@@ -1,8 +1,6 @@
 // Package platform declares, as interfaces, what a VM's driver works with: the VM's network path
 // through the kernel, the data path, QEMU and the state relay. Package host implements them for a
 // real host, and package platformtest for tests.
-//
-// In the names of this package, VM means the QEMU process of one copy.
 package platform
 
 import (

@@ -57,8 +57,8 @@ const (
 	stepWait = 2 * time.Second
 )
 
-// Step runs step on the monitor of vm, if its turn comes within stepWait. Work is split into such
-// steps so that a job which frees QEMU from a lost peer waits for at most one step.
+// Step runs step on the monitor of the given QEMU, if its turn comes within stepWait. Work is split
+// into such steps so that a job which frees QEMU from a lost peer waits for at most one step.
 func (t Turns) Step(ctx context.Context, vm *Running, step func(context.Context, *qmp.Monitor) error) error {
 	var err error
 	busy := t(stepWait, func(now Turn) {

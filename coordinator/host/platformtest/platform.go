@@ -1,7 +1,7 @@
-// Package platformtest is a platform without a kernel and QEMU. Its QEMUs (type VM) only imitate
-// the monitor, and its data paths only keep track of their role. Links and state relays are real.
-// The package also makes the certificates, addresses and configurations of hosts that meet on the
-// loopback device.
+// Package platformtest is a platform without a kernel and QEMU. Its QEMUs only imitate the monitor,
+// and its data paths only keep track of their role. Links and state relays are real. The package
+// also makes the certificates, addresses and configurations of hosts that meet on the loopback
+// device.
 package platformtest
 
 import (

@@ -85,7 +85,8 @@ func TestCDsAreJudgedByContent(t *testing.T) {
 	}
 }
 
-// TestOddCDs are refused only when they are added: a VM that has one starts and can be changed.
+// TestOddCDs: an odd CD image is refused only when it is added. A VM that already has one starts,
+// and can be changed.
 func TestOddCDs(t *testing.T) {
 	need.QEMU(t)
 	h := Host{StateDir: t.TempDir()}

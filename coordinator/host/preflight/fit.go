@@ -33,7 +33,7 @@ type Problem struct {
 	Key        string // of the VM's entry, or of the host
 	What, Cure string
 	Warning    bool
-	ByQEMU     bool // QEMU has refused the machine
+	ByQEMU     bool // QEMU has refused the VM's virtual hardware
 }
 
 func (p Problem) Error() string { return strings.TrimSuffix(p.Key+": "+p.What+"; "+p.Cure, "; ") }

@@ -33,8 +33,8 @@ type proofQEMU struct {
 	drive  string // the block node that a VM's disk device would use
 }
 
-// Run is QEMU's monitor for package disk, which moves the VM's disk device between block nodes.
-// This machine has no bus for a device, so Run only notes the node.
+// Run is QEMU's monitor for package disk, which moves the VM's disk device between block nodes. The
+// emulated machine has no bus for a device, so Run only notes the block node.
 func (v *proofQEMU) Run(ctx context.Context, command string, args, result any) error {
 	var qom struct{ Property, Value string }
 	if text, err := json.Marshal(args); err == nil && json.Unmarshal(text, &qom) == nil && qom.Property == "drive" {
@@ -90,7 +90,7 @@ func (v *proofQEMU) launch(ctx context.Context, binary, sockets string, withDisk
 	}
 	var args []string
 	for all := v.layout.Args(incoming); len(all) > 0; all = all[2:] {
-		if all[0] != "-device" { // the machine has no bus
+		if all[0] != "-device" { // the emulated machine has no bus
 			args = append(args, all[:2]...)
 		}
 	}

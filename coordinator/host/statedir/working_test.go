@@ -8,7 +8,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// An undo would start the VM from older data, or let its QEMU reach more than it is to.
+// An undo would start the VM from older data, or let its QEMU reach more than it should.
 func TestUndoLeavesDataAndLimitsAlone(t *testing.T) {
 	dir, p := t.TempDir(), &config.Pair{Name: "g", Disks: []config.Disk{{}}}
 	set := func(word string) {
