@@ -12,8 +12,8 @@ import (
 // checkpoint covers the output that the VM sent before it, which may then be released without a
 // comparison. The arming checkpoint is the first one of a session.
 
-// Action is something that the driver has to do. The driver (package driver) runs the machine, and
-// does all I/O for it.
+// Action is something that the driver has to do. The driver (package driver) runs the pair machine,
+// and does all I/O for it.
 //
 // The driver takes the actions of one Step in their order. The actions on QEMU (FindVM, LaunchVM,
 // EndVM, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckVM, FreeVM, Copy, Trigger, Forget)
@@ -23,8 +23,7 @@ import (
 // operation of QEMU that waits for a dead peer.
 //
 // Every action whose comment names a result is answered by exactly one event, whatever happens.
-// That event repeats the action's Op, N or Session. In the names of actions and events, "VM" mostly
-// means the QEMU process on this host.
+// That event repeats the action's Op, N or Session.
 type Action interface{ isAction() }
 
 // Actions.

@@ -5,7 +5,7 @@ package pair
 // the request or queued it for a later answer.
 //
 // Terms and names from other files:
-//   - Speaker is the primary, and Solo means unprotected. A host in Standby has no copy of the VM.
+//   - A host in Standby has no copy of the VM.
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
 //     launching and ending have the number of an action that is under way, or 0.
 //   - m.requests.forward sends a request to the primary's host, and reports whether it could. add

@@ -52,7 +52,7 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 }
 
 // TestDueCheckpointsWaitForAMoment: in lockstep, a checkpoint that nobody asks for waits until no
-// client waits for the VM, for a while. No other one waits.
+// client waits for the VM, for a while. No other checkpoint waits.
 func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {

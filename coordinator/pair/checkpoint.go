@@ -41,8 +41,8 @@ func (r reasons) empty() bool { return len(r.list) == 0 }
 
 func (r reasons) String() string { return strings.Join(r.list, ", ") }
 
-// Reasons of the checkpoints that the machine itself asks for. The data path names the reasons of
-// divergences.
+// Reasons of the checkpoints that the pair machine itself asks for. The data path names the reasons
+// of divergences.
 const (
 	reasonTimer  = "timer"
 	reasonManual = "manual"

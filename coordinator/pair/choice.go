@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file handles the driver's choice of a host for the secondary (Choose and Chosen). The
+// This file handles the driver's choice of a host for the secondary (Choose and Chosen). The pair
 // machine checks the chosen host again, because the facts may have changed meanwhile. chooser.go
 // keeps the failures and the waits between attempts.
 

@@ -1,8 +1,8 @@
 package pair
 
-// This file connects the machine to package coldstart, which decides whether this host may boot the
-// VM from its own disks when no running copy is left. It saves and withdraws the note that those
-// disks are current, and handles an operator's start from them.
+// This file connects the pair machine to package coldstart, which decides whether this host may
+// boot the VM from its own disks when no running copy is left. It saves and withdraws the note that
+// those disks are current, and handles an operator's start from them.
 //
 // The note that the disks are current is also called the heir's note. A secondary stores it for one
 // generation of the ownership record (Disks.Generation; 0 = no note). Disks.Judge returns the state

@@ -55,9 +55,9 @@ type Config struct {
 
 	RebootCrashed bool // reset a VM that has crashed
 
-	// Identity tracks this host's installation and the history of its disks. The machine feeds the
-	// tracker, and the caller saves the tracker's reports. With nil the machine knows hosts only by
-	// their names.
+	// Identity tracks this host's installation and the history of its disks. The pair machine feeds
+	// the tracker, and the caller saves the tracker's reports. With nil the pair machine knows
+	// hosts only by their names.
 	Identity *identity.Tracker
 
 	// Strict makes an illegal transition panic; for tests.

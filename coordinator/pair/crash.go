@@ -14,7 +14,7 @@ import (
 // secondary has crashed, a checkpoint overwrites it with the primary's state.
 //
 // Terms and names from other files:
-//   - Speaker is the primary, Solo means unprotected, and m.partner is the host of the other copy.
+//   - m.partner is the host of the other copy.
 //   - The watchdog device is a timer in the VM that expires unless the operating system resets it.
 //   - timerCrash calls judgeCrash. haltWait is a short wait, and haltAgain the wait before
 //     something is checked again.

@@ -5,8 +5,7 @@ package pair
 // than before, so only an operator moves it there. If the primary is lost, the secondary keeps its
 // copy and waits for that choice. The VM is then out of service, as an unprotected VM would be.
 //
-// m.damage.Node is the host whose images the VM did not run on when the difference was found. In
-// the ownership record, Speaker is the primary's host, and Standby the secondary's.
+// m.damage.Node is the host whose images the VM did not run on when the difference was found.
 
 // explainDamage returns why the VM should not be moved to a host: that host's disks differ from the
 // primary's. It returns "" if no difference is known.

@@ -9,7 +9,7 @@ import (
 )
 
 // This file lists the input of the pair machine. action.go lists its output, which the comments
-// here cite as "the result of". The driver (package driver) does all I/O for the machine.
+// here cite as "the result of". The driver (package driver) does all I/O for the pair machine.
 //
 // The record is the ownership record, and its generation grows with each write. A session is one
 // copy of the VM to a secondary, and the protection that follows. The data path carries the VM's
@@ -17,8 +17,8 @@ import (
 // result, an Err of "" means success. To release a VM is to let its QEMU keep running without colod
 // (release.go).
 
-// Event is something that has happened, and that the driver reports to the machine. The result of
-// an action carries the action's Op number. A result whose number is not the awaited one is old,
+// Event is something that has happened, and that the driver reports to the pair machine. The result
+// of an action carries the action's Op number. A result whose number is not the awaited one is old,
 // and is ignored.
 type Event interface{ isEvent() }
 

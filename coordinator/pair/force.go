@@ -9,9 +9,8 @@ import "colod/coordinator/witness"
 // by then, the local QEMU is ended.
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer.
 //   - In Claiming, this host tries to win the record. It then fences the other host if that is
 //     configured, as by cutting its power (claiming.go).
 //   - A record is stale if the witness went back to an older one. m.claiming.against is the

@@ -3,8 +3,8 @@ package pair
 import "time"
 
 // This file finds out why a VM is paused. QEMU can pause a VM without being asked, as after a KVM
-// error or a crash of the guest. It reports that with the same STOP event as an operator's pause.
-// Only QEMU's run state tells the two apart.
+// error or a crash of the VM's operating system. It reports that with the same STOP event as an
+// operator's pause. Only QEMU's run state tells the two apart.
 
 const (
 	haltWait  = 50 * time.Millisecond // wait for the RESUME that usually follows a STOP

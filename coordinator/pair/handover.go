@@ -8,8 +8,8 @@ import "time"
 // timerGrace is set while the VM is being shut down.
 //
 // Terms and names from other files:
-//   - Speaker is the primary. In Solo the VM is unprotected, and in Syncing it is being copied to a
-//     secondary. In Claiming and Promoting, this host is becoming the unprotected primary.
+//   - In Syncing, the VM is being copied to a secondary. In Claiming and Promoting, this host is
+//     becoming the unprotected primary.
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
 //     launching and ending have the number of an action that is under way, or 0.
 //   - m.remedy gives a faulty secondary up ("drops" it), or offers the secondary a takeover

@@ -10,7 +10,7 @@ package pair
 // it), or offers it a takeover.
 //
 // Terms and names from other files:
-//   - Speaker is the primary, Solo means unprotected, and m.partner is the host of the other copy.
+//   - m.partner is the host of the other copy.
 //   - m.qemu.ending is not 0 while QEMU is being ended.
 //   - handOver asks the other host to take over, and handleLostVM starts the VM again here.
 //   - To claim is to try to write this host alone into the ownership record (claiming.go).

@@ -12,10 +12,9 @@ import (
 // record and looks for a running QEMU. chooseState then decides from both facts whether this host
 // starts the VM, adopts it, claims it, waits, or leaves it to another host.
 //
-// "The record" is the ownership record. Its field Speaker names the primary's host, and Standby the
-// secondary's. Its generation grows with each write. To claim the VM is to write this host alone
-// into the record (claiming.go). A start is held while something forbids it, such as maintenance or
-// outdated images (see explainHeldStart).
+// "The record" is the ownership record. Its generation grows with each write. To claim the VM is to
+// write this host alone into the record (claiming.go). A start is held while something forbids it,
+// such as maintenance or outdated images (see explainHeldStart).
 //
 // Terms and names from other files:
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as

@@ -23,7 +23,7 @@ type localQEMU struct {
 	migrating    bool // another program is migrating the VM
 	migratedAway bool // another program migrated the VM; this QEMU is the leftover source
 
-	// the guest has powered off and may still be reset; the field VM is 0 if not
+	// the VM has powered off and may still be reset; the field VM is 0 if not
 	poweredOff  VMShutdown
 	slow        slowness      // the failed attempts to make QEMU leave COLO
 	slowAt      time.Duration // when QEMU was last reported not to answer

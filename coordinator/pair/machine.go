@@ -20,9 +20,6 @@
 //   - The data path carries the VM's network frames, and can compare, hold or block its output.
 //   - A reason is the sentence that explains a state to people. A function that can refuse returns
 //     why it refuses, and "" if it does not.
-//
-// Some names use older words: Speaker is the primary, Standby the secondary's host or a host
-// that is ready to become it, Solo is unprotected, Node a host, and Arbiter the witness.
 package pair
 
 import (
@@ -116,7 +113,7 @@ type Machine struct {
 	quitWhy      string // set with quit
 }
 
-// New makes a machine; the first event must be Start.
+// New makes a pair machine; the first event must be Start.
 func New(cfg Config) *Machine {
 	cfg.defaults()
 	m := &Machine{cfg: cfg, state: Idle, reason: "colod starts"}
@@ -250,8 +247,8 @@ func (m *Machine) dispatch(ev Event) {
 }
 
 // settle runs after every event. It advances the operations that span several states, such as a
-// handover. After Quit, it also ends the machine once nothing is under way, or once the machine
-// only waits for a witness that does not answer.
+// handover. After Quit, it also ends the pair machine once nothing is under way, or once the
+// machine only waits for a witness that does not answer.
 func (m *Machine) settle() {
 	// After a power cut, a VM may have to wait for other VMs to start (hold.go). That order no
 	// longer applies once a QEMU has run here.

@@ -21,9 +21,9 @@ import (
 // A Cause is the kind of a reason, by which code decides (cause.go). A spare is a host that may
 // run a secondary although the VM does not list it.
 
-// Message is what the machines of a VM's hosts send to each other. A lost message is repeated, or
-// the ownership record makes it unnecessary. No message makes a host the primary: only the record
-// does.
+// Message is what the pair machines of a VM's hosts send to each other. A lost message is repeated,
+// or the ownership record makes it unnecessary. No message makes a host the primary: only the
+// record does.
 type Message interface {
 	// Kind is the message's name on the wire.
 	Kind() string

@@ -142,8 +142,8 @@ func FuzzDecodeMessage(f *testing.F) {
 	})
 }
 
-// FuzzMachine gives a machine events in any order: it must never make an
-// illegal move, whatever the world does.
+// FuzzMachine gives a pair machine events in any order: it must never make an illegal move,
+// whatever the world does.
 func FuzzMachine(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32})
 	f.Fuzz(func(t *testing.T, script []byte) {

@@ -18,7 +18,7 @@ import (
 //     session.
 
 // observe applies the rules that hold in every state. Machine.dispatch calls it before the handler
-// of the present state. It updates what the machine knows, and drops events that belong to an
+// of the present state. It updates what the pair machine knows, and drops events that belong to an
 // earlier operation, QEMU or session. It reports whether the state's handler is to see the event.
 func (m *Machine) observe(ev Event) bool {
 	m.standby.dropWithdrawnOffer(ev)

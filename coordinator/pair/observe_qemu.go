@@ -3,7 +3,7 @@ package pair
 import "colod/coordinator/pair/internal/coldstart"
 
 // This file is the part of Machine.observe that handles the local QEMU: its own events, and the
-// results of actions on it. In the names of these events, VM means the QEMU process.
+// results of actions on it.
 //
 // Terms and names from other files:
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as

@@ -2,13 +2,13 @@ package pair
 
 import "colod/coordinator/pair/identity"
 
-// This file has the table of the operations that an operator can request. The machine finds a
+// This file has the table of the operations that an operator can request. The pair machine finds a
 // request's handler in it (ask.go). The planner carries out planned changes of roles (planned.go).
 // Stopped has settled when no QEMU is left, and no write of the ownership record is due
 // (stopped.go). "The record decides" means that only the host which the ownership record names as
 // the primary may run the VM.
 
-// Op is an operation on a VM that an operator can request. An Ask carries it to the machine.
+// Op is an operation on a VM that an operator can request. An Ask carries it to the pair machine.
 type Op string
 
 // The operations.
@@ -41,7 +41,7 @@ const OpHoldStart Op = "hold-start"
 // Ops lists all operations.
 var Ops []Op
 
-// operation is all that the rest of the machine has to know of an Op. A new operation needs a
+// operation is all that the rest of the pair machine has to know of an Op. A new operation needs a
 // constant above, a row in the table below, and a file of its own.
 type operation struct {
 	op Op

@@ -10,7 +10,6 @@ import "time"
 //   - m.qemu.paused says that the VM is paused, keepPaused that an operator wants it paused, and
 //     resumeWhenFreed that colod has paused it and resumes it when QEMU has left COLO. pausing and
 //     resetting are not 0 while those actions are under way.
-//   - Speaker is the primary, and Solo means unprotected.
 //   - m.requests.forward sends a request to the primary's host, and reports whether it could. add
 //     and addForwarded keep a request for a later answer (requests.go).
 //   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is

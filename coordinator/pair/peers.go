@@ -2,8 +2,8 @@ package pair
 
 import "time"
 
-// This file has the machine's exported view of the other hosts, and the part of Machine.observe
-// that handles their messages. peerset.go stores what is known about each host.
+// This file has the pair machine's exported view of the other hosts, and the part of
+// Machine.observe that handles their messages. peerset.go stores what is known about each host.
 
 // Partner returns the other host of the present session. Without a session it returns the primary
 // of the ownership record, or the record's secondary if this host is the primary. It returns "" if

@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/witness"
 )
 
-// standby makes a machine that is ready to run a secondary for host a.
+// standby makes a pair machine that is ready to run a secondary for host a.
 func standby(t *testing.T) *Machine {
 	t.Helper()
 	m := New(Config{Pair: "g", Self: "b", Peers: []string{"a", "c"}, Strict: true})

@@ -17,8 +17,8 @@ import (
 // Terms and names from other files:
 //   - A Status is what another host reports of itself (message.go). Its HasVM says that a QEMU runs
 //     there, Arbiter names its witness, and Identity is the history of its disks.
-//   - The role Speaker is the primary. A host in Standby has no copy, and could run a secondary. In
-//     Claiming and Promoting, a host is still becoming the primary.
+//   - A host in Standby has no copy, and could run a secondary. In Claiming and Promoting, a host
+//     is still becoming the primary.
 //   - cfg.Identity compares the histories of the hosts' disks (package identity).
 //   - A drained host refuses secondaries, because an operator is emptying it (drain.go).
 

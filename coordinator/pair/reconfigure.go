@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Reconfigured carries changed settings. The machine takes AutoProtect, Fencing, FencingRequired,
-// CheckpointTimeout, Retrigger and SyncTimeout from it. If Self is given, the machine takes Peers
-// and First too. Running timers keep their deadlines.
+// Reconfigured carries changed settings. The pair machine takes AutoProtect, Fencing,
+// FencingRequired, CheckpointTimeout, Retrigger and SyncTimeout from it. If Self is given, the
+// machine takes Peers and First too. Running timers keep their deadlines.
 type Reconfigured Config
 
 func (Reconfigured) isEvent() {}

@@ -16,8 +16,6 @@ import (
 // (force.go).
 //
 // Terms and names from other files:
-//   - The record's Speaker is the primary's host, and its Standby the secondary's. Arbiter means
-//     the witness.
 //   - Usurped means that a namesake has written the record. A stranger is a host that uses another
 //     witness.
 //   - m.claiming.against is the generation of a record that an operator overrules, or 0.

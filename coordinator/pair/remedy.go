@@ -18,9 +18,8 @@ import (
 // without an answer, stay keeps the VM here.
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer.
 //   - m.partner is the other host of the present session, which is one copy of the VM to a
 //     secondary and the protection that follows.
 //   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is

@@ -13,8 +13,7 @@ import (
 //
 // A request is an Ask (event.go). Its field step marks one that selection.go has made itself. The
 // table operations (ops.go) says for each operation which states fulfil a request (done) or fail it
-// (lost), and whether it waits in Stopped until nothing is under way (settles). Record.Speaker is
-// the primary's host in the ownership record.
+// (lost), and whether it waits in Stopped until nothing is under way (settles).
 
 // requestQueue holds operators' requests until they are answered.
 type requestQueue struct {

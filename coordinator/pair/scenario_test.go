@@ -17,34 +17,34 @@ import (
 
 // The scenarios in testdata/scenarios are stories of two hosts. The commands:
 //
-//	nodes N               there are N nodes, a, b, c ...; two if this is not said
-//	config NODE k=v       sets a field of the node's Config, for its next start
-//	start NODE            colod starts on the node; its VM, if any, is still there
-//	protected             both start, and the pair is protected; not shown, see 01-first-start
+//	nodes N               there are N hosts, a, b, c ...; two if this is not said
+//	config HOST k=v       sets a field of the host's Config, for its next start
+//	start HOST            colod starts on the host; its QEMU, if any, is still there
+//	protected             both start, and the VM is protected; not shown, see 01-first-start
 //	settle                whatever is asked for succeeds and messages arrive, until nothing is left
 //	pass TIME             time passes, and settle
-//	event NODE NAME k=v   something happens on the node
-//	hold NODE ACTION      the action is left unanswered; "go NODE" answers what is left
-//	fail NODE ACTION TEXT the next such action fails
-//	outside NODE          it is in no node's list; its colod makes a machine when it is asked for a secondary
-//	away NODE, back NODE  the arbiter cannot, can be reached from the node
-//	arbiter NODE NAME     the node asks the arbiter of that name, which has records of its own
-//	seed NAME A [B]       the arbiter of that name has a record of generation 2, of speaker A and standby B
-//	inherit FROM TO       the second arbiter gets the record of the first
-//	backup, restore       the arbiters are saved; they are set back to that. Without a backup they are emptied
-//	cut, heal             the nodes cannot, can talk
-//	lose NODE [OTHER]     heartbeats of the other node, or of all others, are missed at NODE
-//	vm NODE found|none|paused|left|loose  whether a VM is found there at the next start, and how; loose: it runs the guest without colod
-//	images NODE good|lost|restored [WHY]  what the guest's disks on the node are worth
-//	halt NODE STATE       the VM there stops, and QEMU gives this as its run state
+//	event HOST NAME k=v   something happens on the host
+//	hold HOST ACTION      the action is left unanswered; "go HOST" answers what is left
+//	fail HOST ACTION TEXT the next such action fails
+//	outside HOST          it is in no host's list; its colod makes a pair machine when it is asked for a secondary
+//	away HOST, back HOST  the witness cannot, can be reached from the host
+//	arbiter HOST NAME     the host asks the witness of that name, which has records of its own
+//	seed NAME A [B]       the witness of that name has a record of generation 2, with primary A and secondary B
+//	inherit FROM TO       the second witness gets the record of the first
+//	backup, restore       the witnesses are saved; they are set back to that. Without a backup they are emptied
+//	cut, heal             the hosts cannot, can talk
+//	lose HOST [OTHER]     heartbeats of the other host, or of all others, are missed at HOST
+//	vm HOST found|none|paused|left|loose  whether a QEMU is found there at the next start, and how; loose: it runs the VM without colod
+//	images HOST good|lost|restored [WHY]  what the VM's disks on the host are worth
+//	halt HOST STATE       the VM there is paused, and QEMU gives this as its run state
 //	record                show the record
-//	paused                show where the guest stands still
+//	paused                show where the VM is paused
 //	held                  show what maintenance holds back
-//	state                 show both nodes
+//	state                 show both hosts
 //
-// Shown are the actions (->) and what comes from the other host (<-).
-// Checkpoint numbers and sessions are the machine's; reads of the record by
-// poll are not shown, nor are questions for the run state.
+// Shown are the actions (->) and what comes from the other host (<-). Checkpoint numbers and
+// sessions are the pair machine's; reads of the record by poll are not shown, nor are questions for
+// the run state.
 type storyNode struct {
 	name         string
 	cfg          Config
@@ -424,7 +424,7 @@ func (s *story) line(text string) {
 	case "restore":
 		s.recs = map[string]arbiter.Record{}
 		maps.Copy(s.recs, s.saved)
-	case "seed": // arbiter, speaker, standby
+	case "seed": // witness, primary, secondary
 		s.recs[f[1]] = arbiter.Record{Pair: "g", Generation: 2, Speaker: f[2], Standby: strings.Join(f[3:], "")}
 	case "nodes":
 		count, err := strconv.Atoi(f[1])

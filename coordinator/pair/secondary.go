@@ -9,9 +9,8 @@ import "colod/coordinator/pair/internal/ownership"
 // (waived.go).
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer.
 //   - m.disks.Generation is the record's generation for which the heir's note holds, or 0.
 //     saveDisksCurrent writes the note, and deletes it with 0.
 //   - In a claim, gaveUp says that the primary is known to send no more output. planned says that

@@ -7,7 +7,7 @@ import (
 	"colod/coordinator/pair/identity"
 )
 
-// Host b is starting the VM from its own disks when somebody chooses those of a there.
+// Host b is starting the VM from its own disks when somebody chooses the disks of host a there.
 func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 	for _, isRefusedFirst := range []bool{true, false} {
 		s := newStory(t)

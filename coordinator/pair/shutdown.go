@@ -11,8 +11,7 @@ import (
 // that.
 //
 // Terms and names from other files:
-//   - Speaker is the primary. Solo means unprotected, and in Claiming, Promoting, Switching and
-//     Fenced the hosts' roles are changing (state.go).
+//   - In Claiming, Promoting, Switching and Fenced the hosts' roles are changing (state.go).
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
 //     launching and ending have the number of an action that is under way, or 0.
 //   - m.handover.on says that this host is shutting down. m.handover.down says that the VM is being
@@ -25,10 +24,10 @@ import (
 //     and addForwarded keep a request for a later answer (requests.go).
 //   - m.qemu.halt.why is set if QEMU has paused the VM without being asked (halted.go).
 
-// shutdown shuts the VM down by its power button, from whatever state the machine is in. It first
-// makes the VM able to react: it gives up a copy or a switchover, waits for a takeover, and resumes
-// a paused VM. timerGrace runs meanwhile. When that timer expires, an orderly shutdown fails, and
-// any other shutdown kills QEMU.
+// shutdown shuts the VM down by its power button, from whatever state the pair machine is in. It
+// first makes the VM able to react: it gives up a copy or a switchover, waits for a takeover, and
+// resumes a paused VM. timerGrace runs meanwhile. When that timer expires, an orderly shutdown
+// fails, and any other shutdown kills QEMU.
 type shutdown struct {
 	m *Machine
 

@@ -158,8 +158,8 @@ func TestCrashedGuestIsKilledAtOnce(t *testing.T) {
 	}
 }
 
-// TestGraceEndsWithTheRole: a shutdown that a takeover has defeated does not kill the VM when that
-// returns to the first host.
+// TestGraceEndsWithTheRole: a shutdown that a takeover has defeated does not kill the VM when the
+// VM returns to the first host.
 func TestGraceEndsWithTheRole(t *testing.T) {
 	s := newStory(t)
 	shown := s.tell("protected; event a Ask Op=stop Grace=1m; settle; cut; lose b; settle; lose a; settle; heal; pass 5s;" +

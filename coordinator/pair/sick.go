@@ -11,7 +11,7 @@ import (
 // give a sick secondary up, move the VM away from a sick primary, or postpone a copy.
 //
 // Terms and names from other files:
-//   - Speaker is the primary, and m.partner is the host of the other copy.
+//   - m.partner is the host of the other copy.
 //   - m.choice keeps what has been learned for the next choice of a secondary's host (chooser.go).
 //     Its asked says that an operator wants the copy, and demote has other hosts tried first.
 //   - QEMU is starved if its host gives it too little time.

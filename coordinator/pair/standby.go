@@ -2,13 +2,12 @@ package pair
 
 import "colod/coordinator/pair/internal/coldstart"
 
-// This file is about a host without a copy of the VM, which the manual calls ready. Once the host
-// has accepted a request for a secondary, syncing.go and then secondary.go take its events.
+// This file is about a host that has no copy of the VM, and is ready to run a secondary. Once the
+// host has accepted a request for a secondary, syncing.go and then secondary.go take its events.
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer.
 //   - Prepare is the request for a secondary. Its Guest is a fingerprint of the VM's hardware, and
 //     its Generation the version of the record that the sender knows.
 //   - m.cfg.First says that this host is the first in the VM's list, and writes the first record.

@@ -15,8 +15,8 @@ const (
 	// for a running QEMU. A primary whose QEMU died while the record named a secondary also waits
 	// here, for the other host to take over.
 	Idle State = iota + 1
-	// Standby is the manual's "ready": another host is the primary, or is about to be. No QEMU runs
-	// here, and output is blocked. The state ends when the primary asks for a secondary.
+	// Standby: another host is the primary, or is about to be. No QEMU runs here, and output is
+	// blocked. The state ends when the primary asks for a secondary.
 	Standby
 	// Syncing: the VM is being copied to the secondary. The primary still owns the VM alone, until
 	// the ownership record names the secondary.
@@ -31,8 +31,7 @@ const (
 	// Promoting: the ownership record names this host and no secondary. QEMU is being launched,
 	// adopted or freed from COLO, and the data path is being opened.
 	Promoting
-	// Solo is the manual's "unprotected": the VM runs on this host only, as the ownership record
-	// allows.
+	// Solo: the VM runs on this host only, as the ownership record allows.
 	Solo
 	// Stopped: the VM was shut down on purpose, or cannot be run. No host takes over. The state
 	// ends when an operator starts the VM, or when another host becomes the primary.

@@ -125,8 +125,8 @@ func (s *story) markByNamesake() {
 	s.recs[""] = r
 }
 
-// Nobody tells the protected primary of it. And it has been replaced, so it starts no VM
-// afterwards.
+// Nobody tells the protected primary of the other machine. The primary's host has been replaced, so
+// it starts no VM afterwards.
 func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 	s := newStory(t)
 	a := s.node("a")

@@ -5,9 +5,8 @@ import "colod/coordinator/pair/internal/ownership"
 // This file handles the state Switching.
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer.
 //   - m.partner is the other host of the present session, which is one copy of the VM to a
 //     secondary and the protection that follows.
 //   - A handed-over QEMU is the paused former primary. It is kept until the new primary is known to

@@ -18,9 +18,8 @@ import (
 // record at the witness.
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer.
 //   - m.ckpt is the checkpoint under way (checkpointer.go). The first checkpoint "arms" the
 //     secondary.
 //   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other
@@ -51,7 +50,7 @@ const (
 type syncingState struct {
 	m *Machine
 	syncStage
-	// isImageRefused says that the machine's reason, in Solo or Standby, is a refusal with
+	// isImageRefused says that the pair machine's reason, in Solo or Standby, is a refusal with
 	// CauseMustKeepImage. A transition and replaceReason reset it.
 	isImageRefused bool
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A host that first fetches the VM's CD has not failed, so the copy goes on when it has the CD.
+// A host that first fetches the VM's CD has not failed, so the copy continues when that host has
+// the CD.
 func TestCopyWaitsForCD(t *testing.T) {
 	s := newStory(t)
 	a, b := s.node("a"), s.node("b")

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// timer names one of the machine's deadlines. The machine has no clock of its own, so a timer
+// timer names one of the pair machine's deadlines. The machine has no clock of its own, so a timer
 // expires when a Tick brings a time at or after its deadline. A change of state stops all timers
 // but those in lasting.
 type timer uint8

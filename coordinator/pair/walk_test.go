@@ -9,9 +9,9 @@ import (
 	"colod/coordinator/witness"
 )
 
-// walker is a story in which only a has a machine. What it asks for is mostly done, and it is
-// disturbed: a random walk that gets deep into the states, where FuzzMachine alone would hardly
-// come.
+// walker is a story in which only host a has a pair machine. What it asks for is mostly done, and
+// it is disturbed: a random walk that gets deep into the states, where FuzzMachine alone would
+// hardly come.
 type walker struct {
 	*story
 	n   *storyNode
@@ -33,7 +33,7 @@ func newWalker(t *testing.T, seed uint64) *walker {
 	return w
 }
 
-// happens gives the machine an event, which the story shows.
+// happens gives the pair machine an event, which the story shows.
 func (w *walker) happens(ev Event) {
 	fmt.Fprintf(&w.out, "a <- %s\n", show(ev))
 	w.step(w.n, ev)

@@ -17,10 +17,9 @@ import (
 // status that it will start the VM, which has nothing to do with the state Claiming.
 //
 // Terms and names from other files:
-//   - m.owner has the newest known ownership record (package ownership). The record's Speaker is
-//     the primary's host, and its Standby the secondary's. SwapOp is not 0 while a write is in
-//     flight, and ArbiterDown says that the witness does not answer. Ended says that the VM was
-//     shut down.
+//   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
+//     write is in flight, and ArbiterDown says that the witness does not answer. Ended says that
+//     the VM was shut down.
 //   - A wish's Generation is the version of the record to which it belongs, Rev its own revision,
 //     and Host the host that took the request (package restart).
 //   - The view's phases: Ending while the VM is being shut down, Late while the wish still awaits

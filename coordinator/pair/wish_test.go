@@ -9,7 +9,7 @@ import (
 	"colod/coordinator/witness"
 )
 
-// wishHost is the machine of host a, with a witness and a QEMU that do what they are asked.
+// wishHost is the pair machine of host a, with a witness and a QEMU that do what they are asked.
 type wishHost struct {
 	*Machine
 	record   arbiter.Record
@@ -32,7 +32,8 @@ func newWishHost(record arbiter.Record, first ...Event) *wishHost {
 	return h
 }
 
-// newRunningHost runs the VM alone by generation 5.
+// newRunningHost makes a host that runs the VM unprotected, under generation 5 of the ownership
+// record.
 func newRunningHost() *wishHost { return newWishHost(arbiter.Record{Generation: 5, Speaker: "a"}) }
 
 func newMarkedHost(speaker string, first ...Event) *wishHost {
@@ -124,8 +125,8 @@ func TestWishAfterPowerCut(t *testing.T) {
 	}
 }
 
-// TestWishOfAnotherRun: the VM's own shutdown stays one after a wish that is old, expired or
-// fulfilled.
+// TestWishOfAnotherRun: the VM's own shutdown remains a shutdown after a wish that is old, expired
+// or fulfilled.
 func TestWishOfAnotherRun(t *testing.T) {
 	expired := makeReboot(5)
 	expired.View.Wish = expired.View.Wish.Age(time.Hour)
@@ -190,7 +191,8 @@ func TestWishNeedsTheBestImages(t *testing.T) {
 	}
 }
 
-// TestOtherHostWaitsForTheLast: it starts the VM only when that one no longer says that it will.
+// TestOtherHostWaitsForTheLast: the other host starts the VM only when the host that ran it last no
+// longer says that it will start it.
 func TestOtherHostWaitsForTheLast(t *testing.T) {
 	h := newMarkedHost("b", PeerUp{Peer: "b"}, Received{From: "b", Msg: Status{Boot: 1, State: Stopped, Generation: 6, Restarts: true}})
 	if h.pass(time.Minute); h.view.Phase != restart.Off {
@@ -226,8 +228,8 @@ func TestFailingHostLetsOthersStart(t *testing.T) {
 	}
 }
 
-// TestShutdownWithoutTheWitnessIsStored: colod ends before the witness is back, and the next one
-// finds no VM.
+// TestShutdownWithoutTheWitnessIsStored: colod ends before the witness is back, and the next colod
+// finds no QEMU.
 func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	h := newRunningHost()
 	h.isAway = true
@@ -241,8 +243,8 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	}
 }
 
-// TestForcedStartEndsAStoredShutdown: the witness is still away when colod is restarted, and a
-// person starts the VM.
+// TestForcedStartEndsAStoredShutdown: the witness is still unreachable when colod is restarted, and
+// a person starts the VM.
 func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 	h := newRunningHost()
 	h.isAway = true

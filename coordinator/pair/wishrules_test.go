@@ -8,7 +8,8 @@ import (
 	"colod/coordinator/pair/restart"
 )
 
-// wishFacts change a host that runs the VM alone by generation 5, and has just taken a reboot.
+// wishFacts change a host that runs the VM unprotected under generation 5, and has just accepted a
+// request for a reboot.
 var wishFacts = map[string]func(*Machine){
 	"no-wish":    func(m *Machine) { m.wish.Wish = restart.Wish{} },
 	"awaited":    func(m *Machine) { m.wish.Stage = restart.Await },

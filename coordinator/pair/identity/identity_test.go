@@ -169,8 +169,8 @@ func TestUnheardSecondarySetsNoFloor(t *testing.T) {
 	}
 }
 
-// TestNamesakeVM: the record and the disks of another VM of the name are not this one's, also
-// where the stored record has no mark.
+// TestNamesakeVM: the record and the disks of another VM with the same name are not this VM's, also
+// if the stored record has no mark.
 func TestNamesakeVM(t *testing.T) {
 	s := new(site)
 	former := s.start("a", "A", History{})

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// This file compares two hosts' reports of their images, and decides which host has the better
+// ones.
+
 // Side is one host with its report, which is nil if the host has not reported.
 type Side struct {
 	Host string

@@ -143,7 +143,7 @@ func TestOpenImageIsUsualAfterAPowerCut(t *testing.T) {
 	}
 }
 
-// TestAbsentHostMayBeBetter: host a has left the VM in epoch 2, and b does not answer.
+// TestAbsentHostMayBeBetter: host a has left the VM in epoch 2, and host b does not answer.
 func TestAbsentHostMayBeBetter(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(a *Side)

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Record has the fields of the ownership record of package arbiter, so that one converts to the
-// other. Pair is the VM's name, Speaker the primary's host, and Standby the secondary's host.
+// Record has the fields of the ownership record of package witness, so that one converts to the
+// other. It has the VM's name, and the hosts of its primary and its secondary.
 type Record struct {
 	Pair             string
 	Generation       uint64

@@ -26,8 +26,8 @@ type Options struct {
 }
 
 // Tracker keeps the history of this host's copy of a VM's disks, and the last reports of the other
-// hosts. The pair machine feeds it. The caller that runs the machine saves each new Report, on the
-// same goroutine, and then calls NoteSaved.
+// hosts. The pair machine feeds it. The caller that runs the pair machine saves each new Report, on
+// the same goroutine, and then calls NoteSaved.
 //
 // This file has the methods that change the state. verdict.go and yield.go have the decisions that
 // follow from it.

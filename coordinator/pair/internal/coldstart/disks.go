@@ -40,7 +40,7 @@ type Disks struct {
 	owner        *ownership.Tracker
 }
 
-// New returns the disks of the VM pair on the host self. wait is how long that host waits for a
+// New returns the disks of the named VM on the host self. wait is how long that host waits for a
 // missing primary.
 func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks {
 	return Disks{pair: pair, self: self, wait: wait, owner: owner}

@@ -2,6 +2,9 @@ package coldstart
 
 import "time"
 
+// This file decides whether a host without a running copy of the VM waits for the primary's host,
+// or starts the VM from its own disks.
+
 // Verdict is what a host without a running copy of the VM does about the primary's host.
 type Verdict uint8
 

@@ -7,11 +7,10 @@ import (
 
 // This file handles a witness that was set back or replaced.
 //
-// The record is the VM's ownership record. Its Speaker is the primary's host, its Standby is the
-// secondary's, and its Generation rises with each change. A swap is a compare-and-swap of the
-// record. A write is unconfirmed if it got no answer, and may still be applied. t.Record is the
-// newest record that this host knows. While t.Known is false, that record is only the one that the
-// previous run of colod has saved.
+// The record is the VM's ownership record. Its Generation rises with each change. A swap is a
+// compare-and-swap of the record. A write is unconfirmed if it got no answer, and may still be
+// applied. t.Record is the newest record that this host knows. While t.Known is false, that record
+// is only the one that the previous run of colod has saved.
 //
 // For example, generation 7 names host a as the primary. Host b takes over, and writes generation
 // 8. Then the witness is restored from a backup, and answers with generation 7 again. Host b finds

@@ -1,7 +1,7 @@
 // Package ownership tracks what one host knows about the ownership record of a VM. That record is
 // the witness's entry that names the VM's primary and secondary.
 //
-// The package does no I/O and does not know the state machine. The machine reports each read and
+// The package does no I/O and does not know the pair machine. That machine reports each read and
 // swap of the record, and asks a Tracker what the record allows.
 package ownership
 
@@ -12,12 +12,11 @@ import (
 	"colod/coordinator/witness"
 )
 
-// In a record, Speaker is the primary's host and Standby the secondary's. Ended says that the VM
-// was shut down, deleted or released, and the generation grows with each write. A swap is a
-// compare-and-swap of the record. A write is unconfirmed if it got no answer, and may still be
-// applied (unconfirmed.go). A record is stale if the witness went back to it, as after the restore
-// of a backup (stale.go). The record's Reason carries marks, such as that of a handover
-// (reason.go). A released VM keeps running without colod.
+// In a record, Ended says that the VM was shut down, deleted or released, and the generation grows
+// with each write. A swap is a compare-and-swap of the record. A write is unconfirmed if it got no
+// answer, and may still be applied (unconfirmed.go). A record is stale if the witness went back to
+// it, as after the restore of a backup (stale.go). The record's Reason carries marks, such as that
+// of a handover (reason.go). A released VM keeps running without colod.
 
 // Tracker holds the newest known record, and the reads and swaps that are in flight.
 type Tracker struct {
@@ -41,7 +40,7 @@ type Tracker struct {
 	stale       staleRecord
 }
 
-// New returns the tracker of the host self for the VM pair.
+// New returns the tracker of the host self for the named VM.
 func New(pair, self string, id *identity.Tracker) Tracker {
 	return Tracker{pair: pair, self: self, Identity: id}
 }
