@@ -48,7 +48,7 @@ func (n *node) show(dir string, x any) {
 	n.w.logf("%s %s %T%+v", n.name, dir, x, x)
 }
 
-// act carries out one action of the machine, as the driver does.
+// act carries out one action of the pair machine, as the driver does.
 func (n *node) act(a pair.Action) {
 	w := n.w
 	n.show("->", a)
@@ -91,8 +91,8 @@ func (n *node) act(a pair.Action) {
 				return pair.VMFound{Op: a.Op, Outside: v != nil && v.alive}
 			}
 			v.id = a.Op
-			// The machine learns of a crash again if colod has kept a note of it, or if the crashed
-			// copy is not a secondary.
+			// The pair machine learns of a crash again if colod has kept a note of it, or if the
+			// crashed copy is not a secondary.
 			if v.noted || v.g.crashed && (v.peer == nil || v.primary) {
 				defer v.event(0, func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: pair.CrashPanic} })
 			}
@@ -251,8 +251,8 @@ func errIf(bad bool) string {
 	return ""
 }
 
-// onQEMU runs fn on QEMU's lane, after a delay between lo and hi ns. The machine gets the event
-// that fn returns.
+// onQEMU runs fn on QEMU's lane, after a delay between lo and hi ns. The pair machine gets the
+// event that fn returns.
 func (n *node) onQEMU(lo, hi int64, fn func() pair.Event) {
 	n.qemuLane.do(func(done func()) {
 		n.colod(n.w.between(lo, hi), func() {
@@ -369,8 +369,7 @@ func (v *qemu) boot() {
 
 var hello = frame.GratuitousARP([]byte("\x52\x54\x00\x00\x00\x0a"), [4]byte{192, 0, 2, guestHost})
 
-// reset reboots the guest within the same QEMU. Its connections are gone once the other copy
-// follows.
+// reset reboots the VM within the same QEMU. Its connections are gone once the other copy follows.
 func (v *qemu) reset() {
 	w := v.n.w
 	w.incarnation++
@@ -587,7 +586,7 @@ func (n *node) copyVM(a pair.Copy) {
 		}
 		// ready returns the other host's QEMU if the copy can go on, else nil. Both hosts must be
 		// in the same living session and reach each other. Both QEMUs must respond, and the other
-		// one must still wait for its guest.
+		// one must still wait for the VM's state.
 		ready := func() *qemu {
 			if s == nil || s.cut || s.name != a.Session || s.with == nil {
 				return nil
@@ -714,7 +713,7 @@ func (n *node) exit() {
 	})
 }
 
-// powerOff lets the guest shut itself down. QEMU reports that before it exits.
+// powerOff lets the VM shut itself down. QEMU reports that before it exits.
 func (n *node) powerOff() {
 	v := n.qemu
 	if v == nil || !v.running() {
@@ -751,7 +750,7 @@ func (w *world) guestLost() {
 // VM. It is stored, and so outlives colod.
 const wishedStart = 1 << 60
 
-// startWished asks the machine to start the VM, if the stored wish says that the start is due.
+// startWished asks the pair machine to start the VM, if the stored wish says that the start is due.
 func (n *node) startWished() {
 	if n.isStartDue {
 		n.post(pair.Ask{ID: wishedStart, Op: pair.OpStart, Wished: true})

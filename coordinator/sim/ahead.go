@@ -105,7 +105,7 @@ func (v *qemu) breakRelay() {
 	}
 }
 
-// coverAhead releases the covered output at the secondary's true RECEIVED, and reports to the
+// coverAhead releases the covered output at the secondary's true RECEIVED, and reports to the pair
 // machine at LOADED.
 func (n *node) coverAhead(a pair.Cover, s *session) {
 	w, t := n.w, s.transfer

@@ -43,7 +43,7 @@ func (n *node) record() *arbiter.Record {
 
 func (w *world) arbiterReaches(n *node) bool { return w.now >= w.arb.down && !w.arb.cut[n.i] }
 
-// readRecord reads the ownership record, which may be outdated when the machine gets it.
+// readRecord reads the ownership record, which may be outdated when the pair machine gets it.
 func (n *node) readRecord(a pair.ReadRecord) {
 	w := n.w
 	n.arbLane.do(func(done func()) {

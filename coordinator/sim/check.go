@@ -17,7 +17,7 @@ import (
 // An address's last byte tells who has it: guestHost for the VM, and clientHost+i for client i. A
 // flow is one TCP connection. f.iss, f.hist and f.fin are the beginning, the bytes and the end of
 // what the VM has released on it, while f.t is the client's own TCP state. An incarnation is one
-// boot of the guest. The input log is where the secondary's host keeps the clients' input.
+// boot of the VM. The input log is where the secondary's host keeps the clients' input.
 
 // released checks a frame that leaves a host, and delivers it to its client. byKernel says that the
 // frame has bypassed the data path.

@@ -28,7 +28,7 @@ func (w *world) wantService(after string, within int64) {
 }
 
 // TestChoiceWithoutWitness: the witness is off and both hosts live. No step that a host chooses
-// leaves the VM silent (invariant 21).
+// leaves the VM's output blocked (invariant 21).
 func TestChoiceWithoutWitness(t *testing.T) {
 	kinds := []string{
 		"secondary's disk hangs", "secondary hangs", "deaf secondary", "net link", "state stream", "save memory",
@@ -82,8 +82,8 @@ func TestCopyWithoutWitness(t *testing.T) {
 	})
 }
 
-// TestChoiceWithoutWaiver: neither the witness nor the secondary lets the primary continue alone,
-// so the VM stays protected and serves.
+// TestChoiceWithoutWaiver: neither the witness nor the secondary lets the primary continue
+// unprotected, so the VM stays protected and serves.
 func TestChoiceWithoutWaiver(t *testing.T) {
 	eachKind(t, []string{"deaf secondary", "save memory"}, func(w *world, kind string) {
 		w.protect()

@@ -3,9 +3,8 @@
 // them is a model: the witness, QEMU with COLO, the guest operating system with TCP, UDP and ICMP
 // servers, clients, the switch, the connections between hosts, and clocks.
 //
-// In the code, a node is a host, the arbiter is the witness, a qemu is the process of one copy, and
-// a guest is the state of the operating system inside that copy. Times are in nanoseconds. Read
-// world.go and story.go first.
+// The guest is the simulated operating system inside one copy of the VM. Times are in nanoseconds.
+// Read world.go and story.go first.
 //
 // Three calls schedule nearly everything. world.after runs a function later in any case.
 // node.kernel runs it only if the host has power, and node.colod only if the same run of colod is

@@ -249,7 +249,7 @@ func (n *node) unplug(out bool) {
 	n.tellNetwork()
 }
 
-// tellNetwork reports the state of the cable to the machine.
+// tellNetwork reports the state of the cable to the pair machine.
 func (n *node) tellNetwork() {
 	ev := pair.Network{}
 	if n.unplugged {

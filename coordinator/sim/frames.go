@@ -6,6 +6,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file builds the network frames that the simulated clients and the VM send, and their
+// content.
+
 // Addresses of the simulated network: the VM is 192.0.2.10, client i is 192.0.2.(100+i).
 const (
 	guestHost  = 10  // last byte of the VM's address

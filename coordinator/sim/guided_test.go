@@ -46,7 +46,7 @@ func eachKindWithSeeds(t *testing.T, kinds []string, first, seeds uint64, story 
 	}
 }
 
-// protect makes a fresh VM, and waits until it is protected, and a random while.
+// protect makes a fresh VM, and waits until it is protected, and then for a random time.
 func (w *world) protect() {
 	w.plan.pause, w.rest = 2*sec, 6*sec
 	w.begin()
@@ -64,8 +64,8 @@ func (w *world) protected(after string, d int64) {
 	}
 }
 
-// lives waits until the VM is protected again, and clients are served. The VM has to be the one
-// that it was.
+// lives waits until the VM is protected again, and clients are served. The VM has to be the same as
+// before, without a boot.
 func (w *world) lives(kind string, mayDie ...string) {
 	w.run(w.now+10*sec, nil)
 	w.protected(kind, 120*sec)
@@ -113,8 +113,8 @@ func TestOneFault(t *testing.T) {
 }
 
 // TestSlowIsNotLost: the last copy of the VM answers late, ten times as late as any limit allows
-// for, and with it the witness at times. It is never ended for that, whatever has become of the
-// other copy.
+// for, and at times the witness does too. That copy is never ended for that, whatever has become of
+// the other copy.
 func TestSlowIsNotLost(t *testing.T) {
 	kinds := []string{"kill vm", "kill node", "node returns", "both slow", "kill colod", "alone", "alone, colod returns", "in a copy"}
 	eachKind(t, kinds, func(w *world, kind string) {
@@ -208,7 +208,7 @@ func TestTargetLost(t *testing.T) {
 	}
 }
 
-// ended says that nothing of the VM is under colod's care any more, and that all know it.
+// ended says that nothing of the VM is under colod's care any more, and that all hosts know it.
 func (w *world) ended() bool {
 	for _, n := range w.nodes {
 		if n.m.State() != pair.Stopped || n.qemu != nil && n.qemu.alive && !n.qemu.loose {
@@ -219,7 +219,7 @@ func (w *world) ended() bool {
 }
 
 // TestOneFaultInRelease: a single fault in the middle of a release leaves the VM running once, with
-// colod or without it, as the record says. Taken back, it is protected again.
+// colod or without it, as the record says. Once it is adopted, the VM is protected again.
 func TestOneFaultInRelease(t *testing.T) {
 	outcomes := map[string]int{}
 	eachKind(t, append(inTheMiddle, "switchover", "protect", "stop"), func(w *world, kind string) {
@@ -388,9 +388,9 @@ func TestBothHostsEnd(t *testing.T) {
 	})
 }
 
-// TestTwoArbiters: b asks another witness than a, whose record may name it. It never runs the VM
-// beside a for longer than it takes to hear of a, whatever single fault comes, and they do not
-// protect it together. Once both ask the same one they do.
+// TestTwoArbiters: host b uses another witness than host a, and the record there may name host b.
+// Whatever single fault comes, both hosts run the VM only until host b hears of host a, and they do
+// not protect it together. Once both use the same witness, they do protect it.
 func TestTwoArbiters(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
 	records := []arbiter.Record{{}, {Speaker: "b"}, {Speaker: "a"}, {Speaker: "a", Standby: "b"}, {Speaker: "b", Standby: "a"}}
@@ -432,7 +432,7 @@ func TestTwoArbiters(t *testing.T) {
 		b.arbiter = rightArbiter
 		b.start()
 		w.run(w.now+10*sec, nil)
-		if w.stats.Lost > 0 { // the VM may have run on b for a moment, whose disk is then kept
+		if w.stats.Lost > 0 { // the VM may have run on host b for a moment, whose disk is then kept
 			w.chooseRunning()
 		}
 		w.protected("one arbiter", 120*sec)

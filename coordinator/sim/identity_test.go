@@ -39,8 +39,9 @@ func (w *world) carryOut(n *node, a pair.Ask) {
 	}
 }
 
-// TestRestoredWitness: the host that ran the VM alone returns after the other one has started it
-// from older disks, by a record from a backup. Both disks stay until one command chooses.
+// TestRestoredWitness: the host that ran the VM unprotected returns after the other host has
+// started it from older disks, by a record from a backup. Both disks stay until one command
+// chooses.
 func TestRestoredWitness(t *testing.T) {
 	kinds := []string{"old disks", "new disks", "old disks, third host", "new disks, third host", "old disks, no restart", "new disks, no restart"}
 	eachKind(t, kinds, func(w *world, kind string) {
@@ -189,7 +190,7 @@ func TestStoppedAndReplaced(t *testing.T) {
 }
 
 // TestHostAndWitnessSetBack: a host and the witness are restored to a time when that host ran the
-// VM alone. Only the other host knows better, so it is asked before the start.
+// VM unprotected. Only the other host knows better, so it is asked before the start.
 func TestHostAndWitnessSetBack(t *testing.T) {
 	eachKind(t, []string{"other host runs", "other host is off"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)

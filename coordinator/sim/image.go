@@ -88,7 +88,7 @@ func (n *node) cutLong(session string, alone bool) bool {
 	return n.cutSession == session && (alone || n.w.now-n.cutAt > replicaLag)
 }
 
-// tellImage reports the image's state to the machine, as the driver does before each ownership
+// tellImage reports the image's state to the pair machine, as the driver does before each ownership
 // record that it has read.
 func (n *node) tellImage() {
 	if v := n.qemu; v != nil && v.alive {

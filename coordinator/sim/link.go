@@ -23,7 +23,7 @@ type ctl struct {
 
 // peerView is what a host knows of its connection to another host.
 type peerView struct {
-	up      bool  // the machine got PeerUp, and no PeerDown since
+	up      bool  // the pair machine got PeerUp, and no PeerDown since
 	conn    *ctl  // the connection for which it got PeerUp
 	silent  int64 // since when heartbeats or the connection are missing; 0: they are not
 	waiting bool  // a change is being looked at
@@ -125,7 +125,7 @@ func (n *node) look(o *node) {
 	}
 }
 
-// connect makes a fresh connection and tells both machines.
+// connect makes a fresh connection and tells both pair machines.
 func (n *node) connect(o *node) {
 	w := n.w
 	w.ctlBreak(n.i, o.i)

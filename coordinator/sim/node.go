@@ -14,9 +14,10 @@ import (
 
 // node is a host: its clocks, its kernel, its QEMU, and one run of colod after the other.
 //
-// The pair machine (m) and the data path (px) are the real code. The node stands in for the driver,
-// the kernel and QEMU. It has no goroutines: the methods kernel and colod schedule functions on the
-// simulated clock of the world, which holds all hosts, the witness and the clients.
+// The pair machine (m) and the data path (px) are the real code. This type stands in for the
+// driver, the kernel and QEMU. It has no goroutines: the methods kernel and colod schedule
+// functions on the simulated clock of the world, which holds all hosts, the witness and the
+// clients.
 //
 // A namesake is a second machine that is switched on under the name of an existing host
 // (setback.go). A wish is a stored request to restart the VM. QEMU is "freed" when it leaves COLO,
@@ -51,7 +52,7 @@ type node struct {
 	asleep  bool   // the process is paused, but the rest of the host runs
 	m       *pair.Machine
 	started int64         // when this run began, by the monotonic clock
-	tickAt  time.Duration // the machine's deadline for which a tick is scheduled; 0: none
+	tickAt  time.Duration // the pair machine's deadline for which a tick is scheduled; 0: none
 	kept    struct {
 		on   bool
 		why  string
@@ -376,11 +377,12 @@ func (n *node) endHost() {
 	n.w.after(n.w.between(0, 100*ms), n.crash)
 }
 
-// post gives the machine an event a little later.
+// post gives the pair machine an event a little later.
 func (n *node) post(ev pair.Event) { n.colod(n.w.between(us, 100*us), func() { n.step(ev) }) }
 
-// step gives the machine an event and carries out what it wants done. Like the driver, it first
-// gives the machine the time, and at the end schedules a tick for the machine's next deadline.
+// step gives the pair machine an event and carries out what it wants done. Like the driver, it
+// first gives the machine the time, and at the end schedules a tick for the machine's next
+// deadline.
 func (n *node) step(ev pair.Event) {
 	if !n.up || n.exited {
 		return
@@ -452,7 +454,7 @@ func (n *node) partnerNode() *node {
 	return n.sess.with
 }
 
-// message gives another host's message to the machine. Now and then it encodes and decodes the
+// message gives another host's message to the pair machine. Now and then it encodes and decodes the
 // message first, as the wire would.
 func (n *node) message(from *node, msg pair.Message) {
 	if n.w.rnd(64) == 0 {

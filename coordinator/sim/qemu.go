@@ -55,7 +55,7 @@ type qemu struct {
 	broken   bool // its COLO stream is cut
 	ckpt     *ckpt
 	sending  *ckpt  // the checkpoint of which it runs ahead, until its relay has the true LOADED
-	stopsAt  int64  // when (wall clock, ns) its QEMU last began to stop the primary's guest
+	stopsAt  int64  // when (wall clock, ns) its QEMU last began to stop the primary
 	came     int    // frames for the guest since then
 	loads    uint64 // checkpoints that it has taken
 	adjusted []byte // the rewritten connections, as its host keeps them on disk
@@ -157,7 +157,7 @@ func (v *qemu) event(d int64, make func(id uint64, at time.Time) pair.Event) {
 func vmStopped(id uint64, at time.Time) pair.Event { return pair.VMStopped{VM: id, At: at} }
 func vmResumed(id uint64, at time.Time) pair.Event { return pair.VMResumed{VM: id, At: at} }
 
-// halt pauses the guest. A colod that sees the STOP event drops its note of a crash.
+// halt pauses this copy. A colod that sees the STOP event drops its note of a crash.
 func (v *qemu) halt() {
 	if !v.halted {
 		v.halted, v.noted = true, v.noted && (!v.n.up || v.n.exited)
@@ -302,7 +302,7 @@ func (v *qemu) receive(p *qemu, c *ckpt) {
 	v.n.kernel(w.between(100*us, w.plan.load), func() { v.load(p, c) })
 }
 
-// throwAway is what QEMU does with frames that it reads from the tap while it stops the guest. It
+// throwAway is what QEMU does with frames that it reads from the tap while it pauses the VM. It
 // drops the frames that have come since the stop began, and notes their TCP segments in
 // flow.thrown.
 func (v *qemu) throwAway() {

@@ -1,5 +1,7 @@
 package sim
 
+// This file has the queue of tasks that orders everything in the simulation by its simulated time.
+
 // task is something that happens at a time.
 type task struct {
 	at  int64

@@ -62,7 +62,7 @@ func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 func TestSeeds(t *testing.T) { stories(t, "COLOD_SIM_SEEDS", 2000, Options{}) }
 
 // TestPowerCuts: whatever the order in which all hosts lose power and come back, some with a new
-// disk, the VM goes on from the last state that a client has seen, and from no other one.
+// disk, the VM continues from the last state that a client has seen, and from no other state.
 func TestPowerCuts(t *testing.T) {
 	sum := stories(t, "COLOD_SIM_POWER", 1000, Options{Power: true})
 	if sum.Decided*65 > sum.Faults { // as many as 5 % of stories with 3.25 power cuts each
@@ -87,8 +87,8 @@ func TestDeafWhileStopping(t *testing.T) {
 // connection breaks by that.
 func TestCables(t *testing.T) { stories(t, "COLOD_SIM_CABLES", 400, Options{Cables: true}) }
 
-// TestCrashes: a VM that crashes on both hosts is rebooted, and one that crashes on one host goes
-// on, without a person, unless it crashes again and again.
+// TestCrashes: a VM that crashes on both hosts is rebooted, and one that crashes on one host
+// continues, without a person, unless it crashes again and again.
 func TestCrashes(t *testing.T) {
 	if sum := stories(t, "COLOD_SIM_CRASHES", 400, Options{Crashes: true}); sum.Rebooted > 0 {
 		t.Errorf("an operator had to reboot the guest %d times", sum.Rebooted)
