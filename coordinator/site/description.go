@@ -8,9 +8,8 @@
 // makes the settings of a command, and Host.Resolve returns what a host is to run. Package roster
 // acts on that result.
 //
-// The parameter pair is the name of a VM, and node is the name of a host. The pair "" stands for
-// the keys of the whole site, such as notify and backup. "A VM's entry" is its configuration
-// (config.Pair), while the type Entry is one value of the description.
+// The VM name "" stands for the keys of the whole site, such as notify and backup. "A VM's entry"
+// is its configuration (config.Pair), while the type Entry is one value of the description.
 //
 // Only keeper.go, lost.go and state.go have I/O. docs/dev/site.md gives the reasons.
 package settings
@@ -57,15 +56,15 @@ func compareEntries(a, b Entry) int {
 // shared.
 type Description map[string]Entry
 
-// The kinds of entries, which begin their paths. PAIR is a VM's name, or "" for the keys of the
-// whole site, and NODE is a host's name. Other files of this package add more kinds.
+// The kinds of entries, which begin their paths. In a path, VM is a VM's name, or "" for the keys
+// of the whole site, and HOST is a host's name. Other files of this package add more kinds.
 const (
-	active  = "set"     // set/PAIR/KEY: a setting
-	pending = "next"    // next/PAIR/KEY: a setting from the VM's next start on
-	once    = "once"    // once/PAIR/KEY: the value that becomes pending at that start
-	filed   = "file"    // file/NODE/PAIR: what that host's file says
-	removed = "removed" // removed/NODE/PAIR: that host no longer serves the VM; a Removal
-	undone  = "undone"  // undone/PAIR/: what was taken back after a failed start, and why
+	active  = "set"     // set/VM/KEY: a setting
+	pending = "next"    // next/VM/KEY: a setting from the VM's next start on
+	once    = "once"    // once/VM/KEY: the value that becomes pending at that start
+	filed   = "file"    // file/HOST/VM: what that host's file says
+	removed = "removed" // removed/HOST/VM: that host no longer serves the VM; a Removal
+	undone  = "undone"  // undone/VM/: what was taken back after a failed start, and why
 )
 
 // joinPath returns the path of an entry. The settings of newer keys have their own kinds: see

@@ -10,8 +10,8 @@ import "colod/coordinator/api"
 type Exchange struct {
 	Shared
 	Pair string `json:"pair,omitempty"`
-	// Try asks whether the receiver could run the VM Pair with this draft of the description. The
-	// receiver does not keep the draft.
+	// Try asks whether the receiver could run the VM that the field Pair names with this draft of
+	// the description. The receiver does not keep the draft.
 	Try Description `json:"try,omitempty"`
 	// Fetches says that the receiver may lack CD images of Try, because it can get them from
 	// another host.

@@ -31,7 +31,7 @@ import (
 // reloads. The description gets the active setting 2G, which the running VM keeps, and the pending
 // setting 4G. Tidy drops a setting once all files have its value.
 //
-// The parameter pair is a VM's name, or "" for the keys of the whole site. node is a host's name.
+// The VM name "" stands for the keys of the whole site.
 
 // Source says from where a host has a VM's entry.
 type Source string
@@ -162,7 +162,7 @@ func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
 	if isDiskPath(key) {
 		cure = "undo the edit, run colod config save on all hosts, and edit again"
 	}
-	// ReplaceAll removes the second space that an empty pair leaves in the command.
+	// ReplaceAll removes the second space that an empty VM name leaves in the command.
 	return Conflict{pair, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on host %s at %s: %s", key, FormatValue(pair, key, file), cmp.Or(e.By, "colod"),
 		FormatValue(pair, key, e.Value), e.Node, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
 }

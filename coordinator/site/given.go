@@ -20,7 +20,7 @@ import (
 // a spare. See "A new VM" in docs/dev/site.md.
 //
 // The description is the data that all hosts of the site share. A spare is a host that runs
-// secondaries of VMs which do not list it. The parameter pair is a VM's name, and node is a host's.
+// secondaries of VMs which do not list it.
 //
 // An entry is the configuration of one VM, and a host's file is its colod.yaml. The description
 // stores values under paths KIND/OWNER/NAME (description.go). This file uses these kinds:
@@ -33,8 +33,8 @@ import (
 // Host.Sources is not shared. It remembers in state_dir whether this host has each entry from its
 // file (FromFile) or from the description (FromSite).
 
-// served is the kind served/NODE/PAIR. That host runs the VM by its entry in the description, so
-// the images at the entry's paths are the VM's. A host refuses a given entry whose images exist
+// served is the kind served/HOST/VM. That host runs the VM by its entry in the description, so the
+// images at the entry's paths are the VM's. A host refuses a given entry whose images exist
 // already. This mark exempts a host that has lost its state_dir, and with it the knowledge that it
 // has run the VM.
 const served = "served"
@@ -106,8 +106,8 @@ func (c *Change) tidyEntry(node, pair string) error {
 	return err
 }
 
-// leftover is the kind leftover/NODE/PAIR. That host's file still has the entry of a removed VM,
-// and a new VM has its name. The value is that entry.
+// leftover is the kind leftover/HOST/VM. That host's file still has the entry of a removed VM, and
+// a new VM has its name. The value is that entry.
 const leftover = "leftover"
 
 // findOwn returns the file's entry of a VM, or nil if the file has none, or only a leftover.
@@ -152,7 +152,7 @@ func (h *Host) findSource(d Description, name string) Source {
 	return h.Sources[name]
 }
 
-// IsGiven reports whether another host has written the entry that the host node has of a VM.
+// IsGiven reports whether another host has written the entry that the given host has of a VM.
 func (d Description) IsGiven(node, pair string) bool {
 	e, is := d.get(filed, node, pair)
 	return is && e.Node != node

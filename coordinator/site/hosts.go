@@ -27,9 +27,9 @@ import (
 
 // The kinds of values that the description has about hosts, with their paths.
 const (
-	membership = "host"   // host/NODE/: isAdded, or isRemovedHost
-	ownImages  = "images" // images/NODE/: that host's OwnImages
-	ownBridge  = "bridge" // bridge/NODE/: that host's spare.bridge
+	membership = "host"   // host/HOST/: isAdded, or isRemovedHost
+	ownImages  = "images" // images/HOST/: that host's OwnImages
+	ownBridge  = "bridge" // bridge/HOST/: that host's spare.bridge
 
 	isAdded = "added"
 )
@@ -68,8 +68,8 @@ func (d Description) ListNodes(p *config.Pair) []config.PairNode {
 	return nodes
 }
 
-// IsFirstHost reports whether any entry of a VM lists node first, so that node would make the VM's
-// first start. It also reports true if an entry cannot be read.
+// IsFirstHost reports whether any entry of a VM lists the given host first, so that the host would
+// make the VM's first start. It also reports true if an entry cannot be read.
 func (d Description) IsFirstHost(node, pair string) bool {
 	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool {
 		p := d.readPair(host, pair)

@@ -13,9 +13,9 @@ import (
 // This file stores each VM's identity, which tells the VM from other VMs that have had its name.
 // See "The identity of a VM" in docs/dev/site.md.
 
-// marked is the kind vm/PAIR/MARK, where a mark is a random name. A VM's identity is a set of
-// marks, and not a single entry. Hosts that have not met, or whose witness was restored, may each
-// make a mark, and a backup may have either mark. A merge keeps both.
+// marked is the kind vm/VM/MARK, where a mark is a random name. A VM's identity is a set of marks,
+// and not a single entry. Hosts that have not met, or whose witness was restored, may each make a
+// mark, and a backup may have either mark. A merge keeps both.
 const marked = "vm"
 
 // The values of a mark. An ordinary mark has an empty value.

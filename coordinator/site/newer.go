@@ -11,8 +11,8 @@ import (
 // settings and as parts of a VM's entry. Stored descriptions have them there, and the other hosts
 // look for them there, so a key stays in these kinds for good.
 const (
-	newer      = "newer-"     // newer-set/PAIR/KEY is set/PAIR/KEY, and newer-next/ is next/
-	filedNewer = "newer-file" // newer-file/NODE/PAIR has what file/NODE/PAIR leaves out
+	newer      = "newer-"     // newer-set/VM/KEY is set/VM/KEY, and newer-next/ is next/
+	filedNewer = "newer-file" // newer-file/HOST/VM has what file/HOST/VM leaves out
 )
 
 // fileNewerKeys records the newer keys of a host's entry that do not have their defaults.

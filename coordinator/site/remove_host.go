@@ -9,7 +9,7 @@ import (
 // This file records in the description that a host was removed, and lets a new machine take its
 // name. roster/remove_host.go decides whether a host may be removed.
 
-// isRemovedHost is the value of host/NODE/ after colod host remove. No VM lists that host then,
+// isRemovedHost is the value of host/HOST/ after colod host remove. No VM lists that host then,
 // whatever the entries say, and the host serves no VM.
 const isRemovedHost = "removed"
 

@@ -24,7 +24,7 @@ import (
 // A setting is a value in the site's shared description that overrides the hosts' files. It is
 // "active" if it applies now, and "pending" if it waits for the VM's next start. listTargets
 // returns the pending settings laid over the active ones. ruleOf returns a key's flags, which
-// rules.go explains. The parameter pair is a VM's name, or "" for the keys of the whole site.
+// rules.go explains. The VM name "" stands for the keys of the whole site.
 
 // Refusal is an error in the request itself, so a retry would fail too.
 type Refusal struct{ error }

@@ -156,8 +156,8 @@ func major(version string) (int, bool) {
 }
 
 // Choose selects the host that is to run the secondary, out of those whose facts are given, and
-// returns the reason for the choice. node is "" if no host can run it. refused has the reason for
-// each host that cannot.
+// returns the reason for the choice. The host's name is "" if no host can run it. refused has the
+// reason for each host that cannot.
 //
 // Among the hosts that fit, these preferences apply in order:
 //   - protection has not failed with the host lately, or else it failed the longest ago;
