@@ -31,9 +31,9 @@ import (
 )
 
 // A trial tests two hosts with a temporary VM. trial.go defines Node, which is this host's part in
-// it, and guest, the description of that VM. The VM is removed when its lease ends, and requests
-// renew the lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a
-// host reaches the VM and the other host's bridge.
+// it, and the description of that VM. The VM is removed when its lease ends, and requests renew the
+// lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a host
+// reaches the VM and the other host's bridge.
 //
 // The host on which the trial was started sends these requests:
 //   - begin gives the other host the VM, and that host opens its driver.

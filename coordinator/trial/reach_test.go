@@ -68,7 +68,7 @@ func TestReach(t *testing.T) {
 	if echo, arp, host := look(long); !echo || !arp || !host {
 		t.Errorf("answers: echo %v, ARP %v, host %v", echo, arp, host)
 	}
-	// A switch that keeps the VM's address at another port sends it broadcasts alone.
+	// A switch that keeps the VM's address at another port sends only broadcasts to the VM.
 	var mac net.HardwareAddr
 	guest.Must(func() error {
 		dev, err := net.InterfaceByName("eth0")

@@ -16,9 +16,9 @@ import (
 const LongestSilence = 2 * time.Second
 
 // A trial tests two hosts with a temporary VM (trial.go). This file has the steps of a full trial:
-// protect the VM, move it to the other host, and imitate the loss of its host. Type guest describes
-// that VM, and guest.With is the other host. n.ask sends a request to that host (peer.go), whereas
-// n.Ask sends one to the VM's pair machine on this host.
+// protect the VM, move it to the other host, and imitate the loss of its host. In the description
+// of that VM, With is the other host. n.ask sends a request to that host (peer.go), whereas n.Ask
+// sends one to the VM's pair machine on this host.
 
 // runStep carries out a step of a full trial on the host of its primary.
 func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
