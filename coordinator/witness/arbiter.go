@@ -43,7 +43,7 @@ func (r Record) String() string {
 	return s
 }
 
-// Check reports why r cannot be a record of the VM named pair.
+// Check reports why r cannot be a record of the named VM.
 func (r Record) Check(pair string) error {
 	switch {
 	case r.Pair != pair:
@@ -96,8 +96,7 @@ type Part struct {
 	Check func(ctx context.Context) error // says what is wrong, and what to do about it
 }
 
-// Arbiter is the witness: it holds the ownership records. Implementations are safe for use by many
-// goroutines.
+// Arbiter holds the ownership records. Implementations are safe for use by many goroutines.
 type Arbiter interface {
 	// Get reads the record of a VM. If there is none, it returns the zero Record and no error.
 	Get(ctx context.Context, pair string) (Record, error)

@@ -18,7 +18,7 @@ const RecordFormat = "colod-record-1"
 // "standby" is misspelled would name no secondary, and its primary would release output alone.
 var recordFields = []string{"pair", "generation", "speaker", "standby", "ended", "reason"}
 
-// DecodeRecord reads the JSON of a stored ownership record of the VM named pair. It ignores unknown
+// DecodeRecord reads the JSON of a stored ownership record of the named VM. It ignores unknown
 // fields, and refuses a record in which a known field is missing, null or repeated.
 func DecodeRecord(data []byte, pair string) (Record, error) {
 	var r Record

@@ -38,7 +38,7 @@ func twoClusters(t *testing.T, members int, sameNumber bool) *clusters {
 	}
 }
 
-// node is what one host reaches of the endpoints.
+// node is one host of a test, with the endpoints of etcd that it reaches.
 type node struct {
 	mu    sync.Mutex
 	cut   map[string]bool // ports

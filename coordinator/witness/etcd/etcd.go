@@ -94,8 +94,8 @@ const (
 // maxEndpoints is more than any sensible cluster has members.
 const maxEndpoints = 16
 
-// Arbiter is the witness in etcd: an open connection to the cluster. It is safe for use by many
-// goroutines.
+// Arbiter is an open connection to the etcd cluster that serves as the witness. It is safe for use
+// by many goroutines.
 type Arbiter struct {
 	cfg       Config
 	files     *certs.Files // nil without TLS

@@ -24,8 +24,8 @@ func TestMain(m *testing.M) {
 	netnstest.Main(m)
 }
 
-// cluster is a real etcd cluster in a namespace of the test's own. The arbiters that are opened on
-// it must leave no goroutine behind.
+// cluster is a real etcd cluster in a namespace of the test's own. The connections to the witness
+// that are opened on it must leave no goroutine behind.
 type cluster struct {
 	*lab.Cluster
 	NS *netnstest.NS
@@ -136,7 +136,7 @@ func holds(t *testing.T, a *Arbiter, want arbiter.Record) {
 // leader is the index of the member that leads.
 func (c *cluster) leader(t *testing.T, a *Arbiter) int {
 	t.Helper()
-	// On a busy machine the members may be about to elect another one.
+	// On a busy machine the members may be about to elect another leader.
 	for deadline := time.Now().Add(longEnough); ; time.Sleep(20 * time.Millisecond) {
 		for i, e := range a.endpoints {
 			ctx := within(t, 5*time.Second)

@@ -39,9 +39,9 @@ func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
 	return nil
 }
 
-// tryWrite goes through all steps of a write to the keys, but changes nothing. pairs maps each key
-// to its VM, or to "". tryWrite also checks that the VMs' records are valid, and not older than
-// those seen before.
+// tryWrite goes through all steps of a write to the keys, but changes nothing. The map leads from
+// each key to its VM, or to "". tryWrite also checks that the VMs' records are valid, and not older
+// than those seen before.
 func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 	// pin returns the identity of this host's cluster, and chooses that cluster at the first
 	// contact.

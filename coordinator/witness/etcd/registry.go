@@ -18,11 +18,11 @@ import (
 
 // Keys of the registry:
 //
-//	<prefix>/nodes/<node>               registry.Node
-//	<prefix>/alive/<node>               since when the host runs; expires with its lease (see alive.go)
-//	<prefix>/views/<node>/<pair>        registry.View
-//	<prefix>/specs/<pair>               a VM's description that an older colod has stored; only deleted
-//	<prefix>/pairs/<pair>/record        the ownership record
+//	<prefix>/nodes/<host>               registry.Node
+//	<prefix>/alive/<host>               since when the host runs; expires with its lease (see alive.go)
+//	<prefix>/views/<host>/<vm>          registry.View
+//	<prefix>/specs/<vm>                 a VM's description that an older colod has stored; only deleted
+//	<prefix>/pairs/<vm>/record          the ownership record
 
 const (
 	// maxEntry bounds an entry, in bytes.

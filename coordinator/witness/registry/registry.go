@@ -1,6 +1,6 @@
 // Package registry defines what the hosts of one witness publish about themselves and their VMs.
 // The entries serve the operator's overview and the choice of a secondary's host. Package
-// arbiter/etcd stores them.
+// witness/etcd stores them.
 //
 // The registry is only information. Every host writes what it knows of itself, and no host's right
 // to be the primary depends on it. An entry stays until it is forgotten, because a silent host is

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// This file decides whether an entry of the registry has changed enough to be written again.
+
 // Values that change all the time, such as free memory, are written only at these intervals. At
 // that rate they fill some hundred MiB in ten years.
 const (
