@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// node is a service with what it said.
+// node is one host's heartbeat service, with the events that it has reported.
 type node struct {
 	*Service
 	events chan Event
