@@ -29,10 +29,13 @@ type vmWork struct {
 	Open      int    // requests of clients that the VM has not answered
 	Written   uint64 // bytes sent to the other host's disks so far
 	IsWriting bool   // one of the VM's disk requests is unanswered
+	// IsSettingClock is set during a correction of the primary's clock, which the checkpoint is to
+	// bring to the secondary.
+	IsSettingClock bool
 }
 
-// gatherWait is the wait of one checkpoint. It ends when no client's request is open, at the time
-// until, or when the VM has shown no work for the duration patience.
+// gatherWait is the wait of one checkpoint. It ends at the time until. Once the clock is set, it
+// also ends when no client's request is open, or the VM has shown no work for the duration patience.
 type gatherWait struct {
 	until, patience, workedAt time.Duration
 	last                      vmWork
@@ -50,5 +53,5 @@ func (g *gatherWait) Continues(now time.Duration, w vmWork) bool {
 	if w != g.last || w.IsWriting {
 		g.last, g.workedAt = w, now
 	}
-	return w.Open > 0 && now < g.until && now-g.workedAt < g.patience
+	return now < g.until && (w.IsSettingClock || w.Open > 0 && now-g.workedAt < g.patience)
 }

@@ -7,6 +7,7 @@ import (
 	"colod/coordinator/config"
 	"colod/coordinator/driver/cadence/mode"
 	"colod/coordinator/pair"
+	"colod/proxy"
 )
 
 // This file decides when the driver asks the pair machine for a checkpoint, once output waits for
@@ -33,9 +34,12 @@ func (d *Driver) requestCover(reason string) {
 	case !s.release.hasBegun, s.gathering.wait != nil:
 		// A checkpoint that covers this output is running already, or is about to be requested.
 	default:
+		if proxy.IsDifference(reason) {
+			d.clock.AnnounceCheckpoint()
+		}
 		work := d.measureWork(s)
 		// A checkpoint hardly delays a VM that does not write, so a wait would gain nothing.
-		if work.Written == s.gathering.written && !work.IsWriting {
+		if work.Written == s.gathering.written && !work.IsWriting && !work.IsSettingClock {
 			d.requestCheckpoint(reason)
 			return
 		}
@@ -67,7 +71,7 @@ func (d *Driver) requestCheckpoint(reason string) {
 }
 
 func (d *Driver) measureWork(s *protection) vmWork {
-	w := vmWork{IsWriting: s.disks.Unanswered() != 0}
+	w := vmWork{IsWriting: s.disks.Unanswered() != 0, IsSettingClock: d.clock.IsCorrecting()}
 	if stream := s.disks.Stream(); stream != nil {
 		w.Written = stream.Stats().Out
 	}

@@ -56,6 +56,10 @@ type Guest struct {
 	answered  time.Time // when the agent last told the time
 	isPaused  bool      // the VM is paused: the clock does not advance, and the agent cannot answer
 
+	// See differences.go.
+	waitsUntil  time.Duration // a correction waits so long for a checkpoint
+	isAnnounced bool          // a checkpoint waits for a correction
+
 	pause chan<- struct{} // wakes Keep after a pause that makes a correction due
 }
 
@@ -79,7 +83,7 @@ func OpenAgent(port platform.AgentPort, open func(path string) *agent.Client, lo
 func (c *Guest) Lost(stood time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isPaused = false
+	c.isPaused, c.isAnnounced = false, false // a correction delays only one checkpoint
 	now := time.Since(start)
 	c.keeper.Lost(now, stood)
 	if c.keeper.Due(now) {
@@ -137,6 +141,7 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 		}
 		s.reportProblem(ctx)
 		if a == nil {
+			c.endCorrection()
 			tick.Reset(coarse.Shorten(idleEvery))
 			continue
 		}
@@ -147,6 +152,7 @@ func (c *Guest) Keep(ctx context.Context, present func() *agent.Client, still fu
 		if c.due(time.Since(start)) {
 			s.correctClock(ctx)
 		}
+		c.endCorrection()
 		switch {
 		case a.IsAbsent():
 			tick.Reset(coarse.Shorten(idleEvery))
@@ -187,7 +193,7 @@ func (c *Guest) Resume() {
 func (c *Guest) due(now time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.isPaused && c.keeper.Due(now)
+	return !c.isPaused && c.keeper.Due(now) && !c.waitsLocked(now)
 }
 
 // mayRest reports whether only a pause can make a measurement due within [coarse.Rest]. Lost wakes
@@ -360,6 +366,7 @@ func (s *setter) failed(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keeper.Forget()
+	c.keeper.prompt = false // no checkpoint waits for this agent
 	if c.isPaused {
 		return
 	}
