@@ -76,8 +76,8 @@ func TestAccessEndsReachAllHosts(t *testing.T) {
 	if _, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Set: map[string]string{"api.tokens.ops": value + " 2030-13-01T00:00:00Z"}}); err == nil {
 		t.Error("an end that is no time is accepted")
 	}
-	revocation := settings.NameRevocation("Jörg M/2")
-	p.mustSet("a", "", "api.tokens.ops", web.AddEnd(value, time.Now().AddDate(0, 0, 20)), "api.tokens."+revocation, settings.Revoked)
+	revocation := site.NameRevocation("Jörg M/2")
+	p.mustSet("a", "", "api.tokens.ops", web.AddEnd(value, time.Now().AddDate(0, 0, 20)), "api.tokens."+revocation, site.Revoked)
 	p.await("b", "the warning", func(api.PairStatus) bool {
 		findings := alerts.FindPresent(time.Now(), cmp.Or(p.nodes["b"].node.server.LastSnapshot(), new(metrics.Snapshot)))
 		return slices.ContainsFunc(findings, func(f alerts.Finding) bool { return f.Title == "the token ops expires in 20 days" })

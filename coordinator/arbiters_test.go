@@ -20,7 +20,7 @@ import (
 // configuration is corrected.
 func TestTwoArbiters(t *testing.T) {
 	t.Parallel()
-	for name, stale := range map[string]arbiter.Record{
+	for name, stale := range map[string]witness.Record{
 		"no record":           {},
 		"an earlier speaker":  {Pair: "g", Generation: 1, Speaker: "b", Reason: "earlier"},
 		"the present speaker": {Pair: "g", Generation: 1, Speaker: "a", Reason: "earlier"},
@@ -32,9 +32,9 @@ func TestTwoArbiters(t *testing.T) {
 			guest := p.VM("a")
 
 			wrong := filepath.Join(p.Dir, "wrong")
-			f, err := arbiter.OpenFile(wrong)
+			f, err := witness.OpenFile(wrong)
 			if err == nil && stale.Exists() {
-				_, err = f.Swap(t.Context(), arbiter.Record{}, stale)
+				_, err = f.Swap(t.Context(), witness.Record{}, stale)
 			}
 			must.OK(t, err)
 			p.ArbiterYAML = fmt.Sprintf("{file: {path: %q}}", wrong)

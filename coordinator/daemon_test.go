@@ -49,8 +49,8 @@ func TestMain(m *testing.M) {
 		}
 		return netfilter.CheckBridge(name)
 	}
-	hasBridge := settings.HasBridge
-	settings.HasBridge = func(name string) bool { return name == "brnew" || hasBridge(name) }
+	hasBridge := site.HasBridge
+	site.HasBridge = func(name string) bool { return name == "brnew" || hasBridge(name) }
 	goleak.VerifyTestMain(m)
 }
 
@@ -514,20 +514,20 @@ func TestStrangers(t *testing.T) {
 
 // awayArbiter can be made unreachable.
 type awayArbiter struct {
-	*arbiter.File
+	*witness.File
 	away atomic.Bool
 }
 
-func (c *awayArbiter) Get(ctx context.Context, name string) (arbiter.Record, error) {
+func (c *awayArbiter) Get(ctx context.Context, name string) (witness.Record, error) {
 	if c.away.Load() {
-		return arbiter.Record{}, errors.New("no route to the arbiter")
+		return witness.Record{}, errors.New("no route to the arbiter")
 	}
 	return c.File.Get(ctx, name)
 }
 
-func (c *awayArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
+func (c *awayArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	if c.away.Load() {
-		return arbiter.Record{}, arbiter.ErrUnknown
+		return witness.Record{}, witness.ErrUnknown
 	}
 	return c.File.Swap(ctx, prev, next)
 }
@@ -541,7 +541,7 @@ func (c *awayArbiter) ReadSite(ctx context.Context) ([]byte, error) {
 
 func (c *awayArbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
 	if c.away.Load() {
-		return nil, arbiter.ErrUnknown
+		return nil, witness.ErrUnknown
 	}
 	return c.File.SwapSite(ctx, prev, next)
 }
@@ -558,7 +558,7 @@ func (c *awayArbiter) ExchangeSigns(ctx context.Context, from, to string, sign [
 func TestArbiterAway(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
 	arb := &awayArbiter{File: file}
 	p.arbiter = arb

@@ -123,7 +123,7 @@ func (p *testPair) awaitServed(name string, hosts ...string) {
 	for _, host := range hosts {
 		_, err := p.nodes[host].client.Site(p.T.Context())
 		must.OK(p.T, err)
-		cfg, err := settings.LayOver(p.nodes[host].cfg)
+		cfg, err := site.LayOver(p.nodes[host].cfg)
 		if must.OK(p.T, err); !slices.ContainsFunc(cfg.Pairs, func(o config.Pair) bool { return o.Name == name }) {
 			p.T.Fatalf("the programs beside the daemon of %s do not see %s", host, name)
 		}
@@ -152,7 +152,7 @@ func TestVMInNoFile(t *testing.T) {
 			t.Errorf("after the loss on %s, the VM is %+v, and it was %+v", lost, now.Identity, st.Identity)
 		}
 	}
-	text, saved, err := settings.FormatFile(p.nodes["a"].cfg.File)
+	text, saved, err := site.FormatFile(p.nodes["a"].cfg.File)
 	if err != nil || !slices.Equal(saved, []string{"h"}) || !strings.Contains(string(text), "52:54:00:00:01:01") {
 		t.Errorf("config save: %q, %v\n%s", saved, err, text)
 	}
@@ -303,8 +303,8 @@ func TestAddedHostCarriesEveryVM(t *testing.T) {
 	p.awaitHosts("h", "a", "b", "c")
 	must.Come(t, "the end of the deleted VM on a", func() bool { return p.nodes["a"].node.roster.Driver("i") == nil })
 	p.awaitServed("h", "a", "b", "c")
-	if site, err := p.nodes["c"].client.Site(t.Context()); err != nil || !slices.Equal(site.Pairs, []string{"h"}) {
-		t.Errorf("%+v, %v", site, err)
+	if shared, err := p.nodes["c"].client.Site(t.Context()); err != nil || !slices.Equal(shared.Pairs, []string{"h"}) {
+		t.Errorf("%+v, %v", shared, err)
 	}
 }
 
@@ -399,7 +399,7 @@ func TestMovedCopyStays(t *testing.T) {
 
 // removeHost runs the job of colod host remove on a host.
 func (p *testPair) removeHost(on, name string, force bool) ([]api.SiteHost, error) {
-	socket := func(host string) daemon.Socket { return daemon.Socket(p.nodes[host].cfg.API.Socket) }
+	socket := func(host string) client.Socket { return client.Socket(p.nodes[host].cfg.API.Socket) }
 	show := func(step string) { p.T.Log(step) }
 	removal := evacuation.Removal{Job: evacuation.NewJob(socket(on), name, show), Force: force, Drain: func(ctx context.Context) error {
 		return evacuation.NewJob(socket(name), name, show).Drain(ctx)
@@ -414,11 +414,11 @@ func (p *testPair) checkGone(name string, hosts ...string) {
 		n := p.nodes[host]
 		var seen string
 		isGone := func() bool {
-			site, err := daemon.Socket(n.cfg.API.Socket).FetchOverview(p.T.Context())
+			overview, err := client.Socket(n.cfg.API.Socket).FetchOverview(p.T.Context())
 			must.OK(p.T, err)
 			report, err := n.node.AnswerWitness(p.T.Context(), nil)
 			must.OK(p.T, err)
-			text, err := json.Marshal([]any{site, n.node.Status(), n.node.Cluster(p.T.Context()).Nodes, report.Peers})
+			text, err := json.Marshal([]any{overview, n.node.Status(), n.node.Cluster(p.T.Context()).Nodes, report.Peers})
 			must.OK(p.T, err)
 			seen = regexp.MustCompile(`.{0,200}("` + name + `"|node/` + name + `\b|host ` + name + ` does).{0,100}`).FindString(string(text))
 			return seen == ""
@@ -438,7 +438,7 @@ func TestOverviewRecallsNoRemovedHost(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
 	for _, host := range []string{"b", "c"} {
-		_, err := daemon.Socket(p.nodes[host].cfg.API.Socket).FetchOverview(t.Context())
+		_, err := client.Socket(p.nodes[host].cfg.API.Socket).FetchOverview(t.Context())
 		must.OK(t, err)
 	}
 	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
@@ -470,10 +470,10 @@ func (p *testPair) connectEtcd() (*clientv3.Client, string) {
 	files, err := certs.Open(e.CA, e.Cert, e.Key)
 	must.OK(p.T, err)
 	conf := &tls.Config{RootCAs: files.Now().Pool, Certificates: []tls.Certificate{files.Now().Cert}}
-	client, err := clientv3.New(clientv3.Config{Endpoints: e.Endpoints, TLS: conf, Logger: zap.NewNop()})
+	etcdClient, err := clientv3.New(clientv3.Config{Endpoints: e.Endpoints, TLS: conf, Logger: zap.NewNop()})
 	must.OK(p.T, err)
-	p.T.Cleanup(func() { client.Close() })
-	return client, cmp.Or(strings.TrimSuffix(e.Prefix, "/"), etcd.DefaultPrefix)
+	p.T.Cleanup(func() { etcdClient.Close() })
+	return etcdClient, cmp.Or(strings.TrimSuffix(e.Prefix, "/"), etcd.DefaultPrefix)
 }
 
 // awaitCertificateWarning waits until host a's warning has these words. With "", it waits until
@@ -491,7 +491,7 @@ func (p *testPair) awaitCertificateWarning(words string) {
 func TestLostHostKeepsTheAuthorities(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
-	client, prefix := p.connectEtcd()
+	etcdClient, prefix := p.connectEtcd()
 	a := p.nodes["a"]
 	p.switchOff("b")
 	for _, host := range []string{"b", "c", "c"} {
@@ -499,12 +499,12 @@ func TestLostHostKeepsTheAuthorities(t *testing.T) {
 		_, err := a.client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: host})
 		must.OK(t, err)
 	}
-	res, err := client.Get(t.Context(), certs.LostHostKey(prefix, ""), clientv3.WithPrefix())
+	res, err := etcdClient.Get(t.Context(), certs.LostHostKey(prefix, ""), clientv3.WithPrefix())
 	must.OK(t, err)
 	if len(res.Kvs) != 1 || string(res.Kvs[0].Key) != certs.LostHostKey(prefix, "b") {
 		t.Fatalf("lost hosts: %v", res.Kvs)
 	}
-	_, err = client.Put(t.Context(), certs.ReplacementKey(prefix), certs.RenewalAsked)
+	_, err = etcdClient.Put(t.Context(), certs.ReplacementKey(prefix), certs.RenewalAsked)
 	must.OK(t, err)
 	p.awaitCertificateWarning("the removed host b may still run VMs")
 }
@@ -512,12 +512,12 @@ func TestLostHostKeepsTheAuthorities(t *testing.T) {
 func TestWarnsOfAuthorityThatStayed(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a")
-	client, prefix := p.connectEtcd()
+	etcdClient, prefix := p.connectEtcd()
 	for _, c := range []struct{ outcome, warning string }{
 		{`{"hosts":true,"etcd":false,"reason":"update the witness"}`, "update the witness"},
 		{`{"hosts":true,"etcd":true}`, ""},
 	} {
-		_, err := client.Put(t.Context(), certs.ReplacementKey(prefix), c.outcome)
+		_, err := etcdClient.Put(t.Context(), certs.ReplacementKey(prefix), c.outcome)
 		must.OK(t, err)
 		p.awaitCertificateWarning(c.warning)
 	}
@@ -605,7 +605,7 @@ func TestLostHostIsRemoved(t *testing.T) {
 	}
 	p.awaitHosts("g", "b")
 	p.checkGone("a", "b")
-	if _, saved, err := settings.FormatFile(b.cfg.File); err != nil {
+	if _, saved, err := site.FormatFile(b.cfg.File); err != nil {
 		t.Errorf("config save with one host: %q, %v", saved, err)
 	}
 	_, err := b.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})

@@ -87,9 +87,9 @@ func newParted(t *testing.T) *restarting {
 }
 
 func (r *restarting) choose() {
-	client := r.nodes["b"].client
+	apiClient := r.nodes["b"].client
 	go func() {
-		_, err := client.Do(r.T.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b", Grace: "1m"})
+		_, err := apiClient.Do(r.T.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b", Grace: "1m"})
 		r.done <- err
 	}()
 }
@@ -148,7 +148,7 @@ func TestInterruptedDrain(t *testing.T) {
 				r := newRestarting(t, protectedVM)
 				first := r.first
 				if requests == 0 {
-					r.gates["b"].refuses.Store(new(func(_, _ arbiter.Record) bool { return true }))
+					r.gates["b"].refuses.Store(new(func(_, _ witness.Record) bool { return true }))
 				}
 				held, release := context.WithCancel(t.Context())
 				var answered atomic.Int32
@@ -182,7 +182,7 @@ func TestInterruptedDrain(t *testing.T) {
 }
 
 // relayAPI returns a socket that leads to a host's API, and shows each answer to see first.
-func (r *restarting) relayAPI(host string, see func(*http.Response) error) daemon.Socket {
+func (r *restarting) relayAPI(host string, see func(*http.Response) error) client.Socket {
 	socket := r.nodes[host].cfg.API.Socket
 	listener, err := net.Listen("unix", socket+"2")
 	must.OK(r.T, err)
@@ -193,5 +193,5 @@ func (r *restarting) relayAPI(host string, see func(*http.Response) error) daemo
 	}}}
 	server.Start()
 	r.T.Cleanup(server.Close)
-	return daemon.Socket(socket + "2")
+	return client.Socket(socket + "2")
 }

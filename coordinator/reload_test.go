@@ -290,7 +290,7 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 func TestReloadNeedsTheArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
 	away := &awayArbiter{File: file}
 	p.arbiter = away

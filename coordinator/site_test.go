@@ -185,7 +185,7 @@ func TestConflictIsNamed(t *testing.T) {
 	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.roster.Driver("g").Config().ListValues()[key] != "30" {
 		t.Errorf("with the conflict: %+v", st)
 	}
-	if _, saved, err := settings.FormatFile(a.cfg.File); err == nil || len(saved) > 0 {
+	if _, saved, err := site.FormatFile(a.cfg.File); err == nil || len(saved) > 0 {
 		t.Error("the settings are saved over the edit")
 	}
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Unset: []string{key}})
@@ -205,7 +205,7 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 	p.mustSet("a", "g", "mode", "epoch", "tolerances", `{name: id, port: 80, pattern: "id=([0-9]{8})"}`)
 	p.mustSet("b", "", "webhook.url", "http://127.0.0.1:1/token", "header_file", "Authorization: sesame", "ignore", "ColodPeerLost")
 	for name, n := range p.nodes {
-		text, saved, err := settings.FormatFile(n.cfg.File)
+		text, saved, err := site.FormatFile(n.cfg.File)
 		if must.OK(t, err); !slices.Equal(saved, []string{"g", "notify"}) {
 			t.Errorf("saved on %s: %v", name, saved)
 		}
@@ -317,7 +317,7 @@ func TestSaveWritesAllKeys(t *testing.T) {
 	p := newProtectedPair(t)
 	p.mustSet("a", "g", "start.order", "3", "keep_slow_secondary", "true")
 	file := p.nodes["a"].cfg.File
-	text, _, err := settings.FormatFile(file)
+	text, _, err := site.FormatFile(file)
 	must.OK(t, err)
 	saved, err := config.Parse(file, text)
 	if must.OK(t, err); saved.Pairs[0].Start.Order != 3 || !saved.Pairs[0].KeepSlow {
@@ -337,7 +337,7 @@ func TestSaveLeavesOutBootFromCDForOneStart(t *testing.T) {
 		must.OK(t, err)
 	}
 	p.awaitValue("a", "g", "vm.boot_cd", "true")
-	text, _, err := settings.FormatFile(a.cfg.File)
+	text, _, err := site.FormatFile(a.cfg.File)
 	must.OK(t, err)
 	saved, err := config.Parse(a.cfg.File, text)
 	if must.OK(t, err); saved.Pairs[0].VM.BootCD {

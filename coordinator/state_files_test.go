@@ -99,22 +99,22 @@ func TestOldSettingsAndALateWitness(t *testing.T) {
 	for name, text := range old {
 		must.OK(t, damages["old"](p.statePath("a", name), text))
 	}
-	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	witness := &lateWitness{File: file}
-	p.arbiter = witness
+	late := &lateWitness{File: file}
+	p.arbiter = late
 	p.start("a")
 	p.await("a", "the wait", func(s api.PairStatus) bool {
 		return s.VM != nil || strings.Contains(s.Reason, "waits for its settings from the witness")
 	})
-	witness.isBack.Store(true)
+	late.isBack.Store(true)
 	p.awaitStart("a", 128<<20)
 }
 
 // lateWitness has returned after the host's last question for the description, and before that for
 // the record.
 type lateWitness struct {
-	*arbiter.File
+	*witness.File
 	isBack atomic.Bool
 }
 

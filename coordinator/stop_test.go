@@ -86,14 +86,14 @@ func TestStopWithGuests(t *testing.T) {
 
 // silentArbiter does not answer while it is away.
 type silentArbiter struct {
-	*arbiter.File
+	*witness.File
 	away chan struct{} // closed: it is
 }
 
-func (a *silentArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
+func (a *silentArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	select {
 	case <-a.away:
-		return arbiter.Record{}, errors.New("no member answers")
+		return witness.Record{}, errors.New("no member answers")
 	default:
 		return a.File.Swap(ctx, prev, next)
 	}
@@ -108,7 +108,7 @@ func TestStopWithoutArbiter(t *testing.T) {
 	for _, everywhere := range []bool{true, false} {
 		t.Run(fmt.Sprintf("everywhere %t", everywhere), func(t *testing.T) {
 			p := newTestPair(t)
-			file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+			file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 			must.OK(t, err)
 			unknown := &awayArbiter{File: file}
 			failing := &silentArbiter{file, make(chan struct{})}
@@ -157,7 +157,7 @@ func TestStopWithoutArbiter(t *testing.T) {
 func TestSecondaryStopsWithoutArbiter(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
 	arb := &awayArbiter{File: file}
 	p.arbiter = arb

@@ -237,7 +237,7 @@ func TestForce(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
-	file, err := arbiter.OpenFile(filepath.Join(p.Dir, "arbiter"))
+	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
 	arb := &awayArbiter{File: file}
 	p.arbiter = arb

@@ -28,9 +28,9 @@ import (
 
 // gatedArbiter is a host's way to the witness. It can hold a restart before one of its swaps.
 type gatedArbiter struct {
-	*arbiter.File
+	*witness.File
 	away     *atomic.Bool // for all hosts
-	refuses  atomic.Pointer[func(prev, next arbiter.Record) bool]
+	refuses  atomic.Pointer[func(prev, next witness.Record) bool]
 	refused  atomic.Bool
 	swallows atomic.Bool  // a refused swap is carried out, and no answer arrives from then on
 	missed   atomic.Int32 // reads while the witness was away
@@ -38,21 +38,21 @@ type gatedArbiter struct {
 
 var errGated = errors.New("no route to the witness")
 
-func (g *gatedArbiter) Get(ctx context.Context, name string) (arbiter.Record, error) {
+func (g *gatedArbiter) Get(ctx context.Context, name string) (witness.Record, error) {
 	if g.away.Load() || g.swallows.Load() && g.refused.Load() {
 		g.missed.Add(1)
-		return arbiter.Record{}, errGated
+		return witness.Record{}, errGated
 	}
 	return g.File.Get(ctx, name)
 }
 
-func (g *gatedArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
+func (g *gatedArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	if refuses := g.refuses.Load(); g.away.Load() || refuses != nil && (*refuses)(prev, next) {
 		if g.swallows.Load() && !g.away.Load() {
 			_, _ = g.File.Swap(ctx, prev, next)
 		}
 		g.refused.Store(true)
-		return arbiter.Record{}, errGated
+		return witness.Record{}, errGated
 	}
 	return g.File.Swap(ctx, prev, next)
 }
@@ -85,7 +85,7 @@ func newRestarting(t *testing.T, kind string) *restarting {
 		must.OK(t, os.WriteFile(r.image(), bytes.Repeat([]byte("n"), imageSize), 0o600))
 	}
 	for _, host := range []string{"a", "b"} {
-		file, err := arbiter.OpenFile(filepath.Join(r.Dir, "arbiter"))
+		file, err := witness.OpenFile(filepath.Join(r.Dir, "arbiter"))
 		must.OK(t, err)
 		r.gates[host] = &gatedArbiter{File: file, away: &r.away}
 		r.boot(host)
@@ -175,10 +175,10 @@ func (r *restarting) holdAfter(step string, command func()) {
 		r.first.Lock()
 		reached = func() bool { return r.first.Presses() > 0 }
 	case ended:
-		gate.refuses.Store(new(func(_, next arbiter.Record) bool { return next.Ended }))
+		gate.refuses.Store(new(func(_, next witness.Record) bool { return next.Ended }))
 	case recorded, won:
 		gate.swallows.Store(step == won)
-		gate.refuses.Store(new(func(prev, next arbiter.Record) bool { return prev.Ended && !next.Ended }))
+		gate.refuses.Store(new(func(prev, next witness.Record) bool { return prev.Ended && !next.Ended }))
 	case claimed:
 		r.nodes[r.starter].plat.FailLaunches(errors.New("not yet"))
 		reached = func() bool { return strings.Contains(r.nodes[r.starter].log.String(), "not yet") }
@@ -368,12 +368,12 @@ func TestShutdownOverridesRestart(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{pressed, ended, recorded} {
 		for _, host := range []string{"a", "b"} {
-			for _, witness := range []bool{true, false} {
-				need.RunCase(t, fmt.Sprint(step, "/", host, "/", witness), func(t *testing.T) {
+			for _, withWitness := range []bool{true, false} {
+				need.RunCase(t, fmt.Sprint(step, "/", host, "/", withWitness), func(t *testing.T) {
 					t.Parallel()
 					r := newRestarting(t, protectedVM)
 					r.holdAfter(step, r.reboot)
-					r.away.Store(!witness)
+					r.away.Store(!withWitness)
 					client, stopped := r.nodes[host].client, make(chan error, 1)
 					go func() {
 						_, err := client.Ask(t.Context(), "g", pair.OpStop, 0)

@@ -41,13 +41,13 @@ const keptArbiter = "arbiter.id"
 func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (roster.Witness, error) {
 	kept := repairKept(cfg, log)
 	if f := cfg.Arbiter.File; f != nil {
-		a, err := arbiter.OpenFile(f.Path)
+		a, err := witness.OpenFile(f.Path)
 		if err != nil {
 			return nil, err
 		}
 		return a, a.Keep(kept)
 	}
-	if e := settings.FollowWitness(cfg).Arbiter.Etcd; e != nil {
+	if e := site.FollowWitness(cfg).Arbiter.Etcd; e != nil {
 		return etcd.Open(ctx, etcd.Config{
 			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: e.Timeout.D(), Kept: kept, Doubt: doubt,
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName, Kept: cfg.KeptCertificate("arbiter")},
@@ -60,9 +60,9 @@ func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, do
 // ownership records name their witness too. That identity replaces a damaged file, or a file from
 // before colod witness accept. A missing file is not restored, because an administrator removes the
 // file to change to another witness.
-func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
+func repairKept(cfg *config.Config, log zerolog.Logger) witness.Kept {
 	path := filepath.Join(cfg.StateDir, keptArbiter)
-	kept := arbiter.Kept(path)
+	kept := witness.Kept(path)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return kept
@@ -78,7 +78,7 @@ func repairKept(cfg *config.Config, log zerolog.Logger) arbiter.Kept {
 	for _, note := range notes {
 		// Take the identity of a successor of the witness. If no identity is known, take that from
 		// the record of any VM that is still configured.
-		isHeir := witness.IsSameLineage(id, note.Arbiter) && witness.RankInLineage(note.Arbiter) > witness.RankInLineage(id)
+		isHeir := witnessmove.IsSameLineage(id, note.Arbiter) && witnessmove.RankInLineage(note.Arbiter) > witnessmove.RankInLineage(id)
 		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
 			id = note.Arbiter
 		}
@@ -129,7 +129,7 @@ func (d *Daemon) superviseArbiter() {
 				d.timeline.RecordWitness(time.Now(), "")
 				return nil
 			}
-			why := &arbiter.NotReadyError{Problem: err.Error()}
+			why := &witness.NotReadyError{Problem: err.Error()}
 			if errors.As(err, &why) && why.Refused {
 				err = supervise.Certain(err)
 			}
@@ -155,8 +155,8 @@ func (d *Daemon) superviseArbiter() {
 func (d *Daemon) checkWitnessPlace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a silent name server is no finding
 	defer cancel()
-	own, _ := arbiter.ListOwnAddresses() // without them, nothing is found
-	if !arbiter.DependsOn(ctx, settings.FollowWitness(d.cfg).Arbiter.Etcd.Endpoints, own) {
+	own, _ := witness.ListOwnAddresses() // without them, nothing is found
+	if !witness.DependsOn(ctx, site.FollowWitness(d.cfg).Arbiter.Etcd.Endpoints, own) {
 		return nil
 	}
 	return errors.New("the witness runs on host " + d.cfg.Node + ", so the VMs stop if this host fails: " +
@@ -174,7 +174,7 @@ func (d *Daemon) checkSameWitness() error {
 		return nil
 	}
 	slices.Sort(names)
-	return &arbiter.NotReadyError{
+	return &witness.NotReadyError{
 		Problem: strings.Join(slices.Compact(names), " and ") + " and this host use different witnesses, so they do not protect a VM together",
 		Cure:    "after a new witness, run colod witness accept; otherwise correct the arbiter section of the wrong configuration. The log of colod there names the file to remove", Refused: true,
 	}

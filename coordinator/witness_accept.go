@@ -24,51 +24,51 @@ var errNoEtcd = errors.New("the witness of this host is not etcd")
 
 // AcceptWitness makes all hosts of the site use the etcd that now answers at the configured
 // endpoints.
-func (d *Daemon) AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error) {
+func (d *Daemon) AcceptWitness(ctx context.Context, target witnessmove.Site, force bool) (api.WitnessAnswer, error) {
 	a, ok := d.arb.(*etcd.Arbiter)
 	if !ok {
 		return api.WitnessAnswer{}, errNoEtcd
 	}
 	c, err := a.Inspect(ctx)
 	if err != nil {
-		return api.WitnessAnswer{}, fmt.Errorf("%w: %w", witness.ErrSilent, err)
+		return api.WitnessAnswer{}, fmt.Errorf("%w: %w", witnessmove.ErrSilent, err)
 	}
 	defer c.Close()
 	defer d.WakeRegistry()
-	return witness.Accept(ctx, site, d.cfg.Node, c, force)
+	return witnessmove.Accept(ctx, target, d.cfg.Node, c, force)
 }
 
 // AnswerWitness returns what this host knows of its witness. If move is not nil, the host first
 // changes to the witness or the address that move names.
-func (d *Daemon) AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error) {
+func (d *Daemon) AnswerWitness(ctx context.Context, move *witnessmove.Move) (witnessmove.Report, error) {
 	a, ok := d.arb.(*etcd.Arbiter)
 	if !ok {
-		return witness.Report{}, errNoEtcd
+		return witnessmove.Report{}, errNoEtcd
 	}
 	if move == nil {
 		return d.reportRecords(a)
 	}
 	if move.Endpoint != "" {
-		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return settings.SaveWitnessAddress(d.cfg.StateDir, from, to) }); err != nil {
-			return witness.Report{}, err
+		if err := a.Relocate(ctx, move.Endpoint, func(from, to string) error { return site.SaveWitnessAddress(d.cfg.StateDir, from, to) }); err != nil {
+			return witnessmove.Report{}, err
 		}
 		d.log.Info().Str("endpoint", move.Endpoint).Msg("the witness has a new address")
 		return d.reportRecords(a)
 	}
 	c, err := a.Inspect(ctx)
 	if err != nil {
-		return witness.Report{}, err
+		return witnessmove.Report{}, err
 	}
 	defer c.Close()
 	before, err := d.reportRecords(a)
 	if err == nil {
-		err = witness.CheckMove(before, c, *move)
+		err = witnessmove.CheckMove(before, c, *move)
 	}
 	if err == nil {
 		err = a.MoveTo(move.To)
 	}
 	if err != nil {
-		return witness.Report{}, err
+		return witnessmove.Report{}, err
 	}
 	if before.Arbiter != move.To {
 		d.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this host has left its witness for a new one")
@@ -83,17 +83,17 @@ func (d *Daemon) AnswerWitness(ctx context.Context, move *witness.Move) (witness
 // reportRecords collects the newest ownership record that this host knows of each VM. It uses the
 // records that this run of colod has seen, and the saved records. Those cover the VMs that have had
 // no driver, or no answer from the witness, in this run.
-func (d *Daemon) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
-	report := witness.Report{Arbiter: a.ID(), Peers: d.peers.Names()}
-	if e := settings.FollowWitness(d.cfg).Arbiter.Etcd; e != nil {
+func (d *Daemon) reportRecords(a *etcd.Arbiter) (witnessmove.Report, error) {
+	report := witnessmove.Report{Arbiter: a.ID(), Peers: d.peers.Names()}
+	if e := site.FollowWitness(d.cfg).Arbiter.Etcd; e != nil {
 		report.Endpoint = e.Endpoints[0]
 	}
 	saved, err := driver.ListSavedRecords(d.cfg.StateDir)
 	if err != nil {
 		return report, err
 	}
-	newest := map[string]arbiter.Record{}
-	add := func(r arbiter.Record) {
+	newest := map[string]witness.Record{}
+	add := func(r witness.Record) {
 		// The record of a finished trial was removed.
 		isFinishedTrial := trial.Is(r.Pair) && d.roster.Driver(r.Pair) == nil
 		if r.Generation > newest[r.Pair].Generation && !isFinishedTrial {
@@ -106,7 +106,7 @@ func (d *Daemon) reportRecords(a *etcd.Arbiter) (witness.Report, error) {
 	}
 	for _, note := range saved {
 		// Only records from this witness, its predecessors and its successors count.
-		if witness.IsSameLineage(note.Arbiter, report.Arbiter) {
+		if witnessmove.IsSameLineage(note.Arbiter, report.Arbiter) {
 			add(note.Record)
 		}
 	}

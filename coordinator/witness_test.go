@@ -90,7 +90,7 @@ func (p *witnessPair) ask(node string, op pair.Op) {
 	must.OK(p.T, err)
 }
 
-func (p *witnessPair) readRecord(node string) arbiter.Record {
+func (p *witnessPair) readRecord(node string) witness.Record {
 	p.T.Helper()
 	p.await(node, "an answer", func(api.PairStatus) bool { return true })
 	ctx, cancel := context.WithTimeout(p.T.Context(), patience)
@@ -101,7 +101,7 @@ func (p *witnessPair) readRecord(node string) arbiter.Record {
 }
 
 // expectRecord checks that both hosts use one witness, and that it holds want.
-func (p *witnessPair) expectRecord(want arbiter.Record) {
+func (p *witnessPair) expectRecord(want witness.Record) {
 	p.T.Helper()
 	for name, n := range p.nodes {
 		if got := p.readRecord(name); got != want {
@@ -177,9 +177,9 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 		arb := p.nodes["a"].node.arb.(*arbiteretcd.Arbiter)
 		c, err := arb.Inspect(t.Context())
 		must.OK(t, err)
-		must.OK(t, errors.Join(c.Reserve(t.Context(), witness.MakeHeir(arb.ID())), c.Close()))
+		must.OK(t, errors.Join(c.Reserve(t.Context(), witnessmove.MakeHeir(arb.ID())), c.Close()))
 		for _, name := range moved {
-			_, err := p.nodes[name].node.AnswerWitness(t.Context(), &witness.Move{To: c.Reserved})
+			_, err := p.nodes[name].node.AnswerWitness(t.Context(), &witnessmove.Move{To: c.Reserved})
 			must.OK(t, err)
 		}
 		for _, name := range []string{"a", "b"} {
@@ -264,13 +264,13 @@ func TestReturningHostStillRuns(t *testing.T) {
 	arb := p.nodes["b"].node.arb.(*arbiteretcd.Arbiter)
 	c, err := arb.Inspect(t.Context())
 	must.OK(t, err)
-	must.OK(t, c.Reserve(t.Context(), witness.MakeHeir(arb.ID())))
-	must.OK(t, errors.Join(c.Fill(t.Context(), []arbiter.Record{before}), c.Close()))
+	must.OK(t, c.Reserve(t.Context(), witnessmove.MakeHeir(arb.ID())))
+	must.OK(t, errors.Join(c.Fill(t.Context(), []witness.Record{before}), c.Close()))
 	a := p.start("a")
 	p.await("a", "an answer", func(api.PairStatus) bool { return true })
-	_, err = a.node.AnswerWitness(t.Context(), &witness.Move{To: c.ID})
+	_, err = a.node.AnswerWitness(t.Context(), &witnessmove.Move{To: c.ID})
 	must.OK(t, err)
-	started := arbiter.Record{Pair: "g", Generation: before.Generation + 1, Speaker: "a"}
+	started := witness.Record{Pair: "g", Generation: before.Generation + 1, Speaker: "a"}
 	_, err = a.node.arb.Swap(t.Context(), p.readRecord("a"), started)
 	must.OK(t, err)
 

@@ -12,7 +12,7 @@ import (
 //go:embed notices.txt
 var notices string
 
-func (w *witness) licensesCommand() *cobra.Command {
+func (w *invocation) licensesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "licenses",
 		Aliases: []string{"licences"},

@@ -38,8 +38,8 @@ func main() {
 // standardDir is where the service has its data.
 const standardDir = "/var/lib/colod-witness"
 
-// witness is one run of the program.
-type witness struct {
+// invocation is one run of the program.
+type invocation struct {
 	out  io.Writer
 	dir  string
 	json bool
@@ -47,7 +47,7 @@ type witness struct {
 
 func command(out io.Writer) *cobra.Command {
 	log.SetFlags(0) // systemd adds the time
-	w := &witness{out: out}
+	w := &invocation{out: out}
 	root := &cobra.Command{
 		Use:   "colod-witness",
 		Short: "The third vote of colod's hosts",
@@ -66,7 +66,7 @@ To begin, run colod setup on the first host, and type the line that it shows her
 	return root
 }
 
-func (w *witness) say(format string, a ...any) {
+func (w *invocation) say(format string, a ...any) {
 	fmt.Fprintln(w.out, termsafe.Text(fmt.Sprintf(format, a...)))
 }
 
@@ -77,7 +77,7 @@ func first(args []string) string {
 	return args[0]
 }
 
-func (w *witness) runCommand() *cobra.Command {
+func (w *invocation) runCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "run [HOSTS]",
 		Short: "Serve a group of hosts in the foreground, for machines without systemd",
@@ -94,7 +94,7 @@ colod-witness status, and can be left out if there is one group only.`,
 	}
 }
 
-func (w *witness) restoreCommand() *cobra.Command {
+func (w *invocation) restoreCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "restore HOSTS [BACKUP]",
 		Short: "Replace the data by a backup",

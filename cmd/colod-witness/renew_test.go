@@ -76,7 +76,7 @@ func TestTakesSuccessor(t *testing.T) {
 	token, err := s.token()
 	must.OK(t, err)
 	former := h.arbiter(t, r.Endpoint())
-	_, err = former.Swap(t.Context(), arbiter.Record{}, record(1))
+	_, err = former.Swap(t.Context(), witness.Record{}, record(1))
 	must.OK(t, err)
 
 	caDir := filepath.Join(filepath.Dir(h.files.CA), "ca")
@@ -144,7 +144,7 @@ func TestNoBackupOfOwnKeys(t *testing.T) {
 		}
 	}
 	checkBackups(0)
-	_, err = h.arbiter(t, r.Endpoint()).Swap(t.Context(), arbiter.Record{}, record(1))
+	_, err = h.arbiter(t, r.Endpoint()).Swap(t.Context(), witness.Record{}, record(1))
 	must.OK(t, err)
 	checkBackups(1)
 }

@@ -36,7 +36,7 @@ const (
 func (s *site) unit() string { return "colod-witness@" + s.name() + ".service" }
 
 // managed says that systemd runs the witness here.
-func (w *witness) managed() bool {
+func (w *invocation) managed() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil && w.dir == standardDir
 }
@@ -56,7 +56,7 @@ func systemctl(ctx context.Context, args ...string) error {
 
 // joining is one run of setup.
 type joining struct {
-	*witness
+	*invocation
 	name, address         string
 	moves                 bool   // the address was typed
 	files, hosts          string // with certificates that were made elsewhere
@@ -67,8 +67,8 @@ type joining struct {
 	stopServing           context.CancelFunc
 }
 
-func (w *witness) setupCommand() *cobra.Command {
-	j := &joining{witness: w}
+func (w *invocation) setupCommand() *cobra.Command {
+	j := &joining{invocation: w}
 	cmd := &cobra.Command{
 		Use:   "setup [CODE]",
 		Short: "Serve the hosts that have shown this code",
@@ -322,7 +322,7 @@ func (j *joining) endForeground() {
 	}
 }
 
-func (w *witness) removeCommand() *cobra.Command {
+func (w *invocation) removeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove HOSTS",
 		Short: "Stop serving a group of hosts",

@@ -41,7 +41,7 @@ type host struct {
 	Connected bool   `json:"connected"` // in the last 30 s
 }
 
-func (w *witness) statusCommand() *cobra.Command {
+func (w *invocation) statusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show how the witness is, and who uses it",
@@ -78,7 +78,7 @@ func (w *witness) statusCommand() *cobra.Command {
 	return cmd
 }
 
-func (w *witness) table(states []state) {
+func (w *invocation) table(states []state) {
 	t := tabwriter.NewWriter(w.out, 0, 0, 2, ' ', 0)
 	if len(states) > 0 {
 		fmt.Fprintln(t, "HOSTS OF\tSTATE\tADDRESS\tDATABASE\tLAST BACKUP\tCERTIFICATE ENDS\tHOSTS")

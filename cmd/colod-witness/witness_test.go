@@ -148,8 +148,8 @@ func statusOf(t *testing.T, dir string) map[string]state {
 	return all
 }
 
-func record(generation uint64) arbiter.Record {
-	return arbiter.Record{Pair: "guest1", Generation: generation, Speaker: "a", Standby: "b", Reason: "test"}
+func record(generation uint64) witness.Record {
+	return witness.Record{Pair: "guest1", Generation: generation, Speaker: "a", Standby: "b", Reason: "test"}
 }
 
 // TestTwoGroups: hosts with an authority of their own keep their records at one witness, and cannot
@@ -164,7 +164,7 @@ func TestTwoGroups(t *testing.T) {
 		t.Fatalf("both use %s", r1.Endpoint())
 	}
 	a := one.arbiter(t, r1.Endpoint())
-	if _, err := a.Swap(t.Context(), arbiter.Record{}, record(1)); err != nil {
+	if _, err := a.Swap(t.Context(), witness.Record{}, record(1)); err != nil {
 		t.Fatal(err)
 	}
 	must.OK(t, errors.Join(a.RegisterNode(t.Context(), registry.Node{Name: "b"}), a.Ready(t.Context(), "guest1")))

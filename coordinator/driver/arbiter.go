@@ -50,7 +50,7 @@ func (d *Driver) swapRecord(a pair.Swap) {
 		select {
 		case <-kept:
 		case <-ctx.Done():
-			d.post(pair.SwapResult(a.Op, arbiter.Record{}, errors.New("the state directory does not answer")))
+			d.post(pair.SwapResult(a.Op, witness.Record{}, errors.New("the state directory does not answer")))
 			return
 		}
 		began := time.Now()

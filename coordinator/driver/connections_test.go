@@ -100,7 +100,7 @@ func TestLeaveNetLink(t *testing.T) {
 				t.Fatal(err)
 			}
 			s, plat := protect(own), platformtest.NewPlatform(cfg, p.Hosts)
-			path := guestnet.NewCards(plat, &cfg.Pairs[0], zerolog.Nop(), func(int, proxy.Event) {})
+			path := cards.NewCards(plat, &cfg.Pairs[0], zerolog.Nop(), func(int, proxy.Event) {})
 			if err := errors.Join(path.Open(nil), path.Data().Solo(t.Context())); err != nil {
 				t.Fatal(err)
 			}

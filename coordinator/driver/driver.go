@@ -78,7 +78,7 @@ type Driver struct {
 	// cfg is the VM's entry at the time when the driver was made. Config returns the present entry,
 	// with the keys that change while the driver runs.
 	cfg      *config.Pair
-	entry    settings.LiveEntry
+	entry    site.LiveEntry
 	node     string // the name of this host
 	domain   string // the host's failure domain
 	dir      string // the VM's directory for files of its running QEMU
@@ -90,7 +90,7 @@ type Driver struct {
 	publish  func(e api.Event, routine bool)
 	audit    *audit.Log
 
-	arbiter      arbiter.Arbiter
+	arbiter      witness.Arbiter
 	arbiterLimit time.Duration // the timeout of one request to the witness
 
 	ctx      context.Context // ends with the driver
@@ -115,16 +115,16 @@ type Driver struct {
 	// isUnchecked is set while the adopted QEMU has not answered checkIntact yet. For QEMU's worker
 	// only.
 	isUnchecked bool
-	clock       clock.Guest    // keeps the guest's clock right in spite of pauses
-	clients     guestnet.Watch // checks that clients could reach the VM on this host
+	clock       clock.Guest // keeps the guest's clock right in spite of pauses
+	clients     cards.Watch // checks that clients could reach the VM on this host
 
 	speaking atomic.Bool   // this host has the primary
 	revived  atomic.Uint64 // crashed secondaries that a checkpoint has overwritten
 
 	disks  storage.Requests
 	memory session.Memory // the first copy of the memory to a secondary
-	sizes  *guest.Sizes   // the VM's memory and number of processors, now and at its next start
-	cards  *guestnet.Cards
+	sizes  *machine.Sizes // the VM's memory and number of processors, now and at its next start
+	cards  *cards.Cards
 	data   platform.GuestPath // the data paths of all network cards, as one
 
 	backups  backup.Backups
@@ -173,7 +173,7 @@ type Options struct {
 	Pair     *config.Pair
 	Node     *config.Config
 	Platform platform.Platform
-	Arbiter  arbiter.Arbiter
+	Arbiter  witness.Arbiter
 	Identity *certs.Identity
 	Network  Network
 	Boot     uint64 // number of this run of colod
@@ -210,7 +210,7 @@ func New(o Options) (*Driver, error) {
 	context.AfterFunc(d.ctx, d.reserved.drop)
 	d.teller.open(d)
 	d.stats.Init()
-	d.cards = guestnet.NewCards(plat, cfg, d.log, d.onProxy)
+	d.cards = cards.NewCards(plat, cfg, d.log, d.onProxy)
 	d.data = d.cards.Data()
 	d.Peers = Peers{post: d.post, ifUp: o.Network.IfUp, announce: d.data.Announce, names: cfg.Peers(d.node)}
 	saved := readHistory(d.historyPath(), d.log)
@@ -227,7 +227,7 @@ func New(o Options) (*Driver, error) {
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))
 	d.workers = newWorkers()
-	d.clients = guestnet.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
+	d.clients = cards.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
 	d.clients.Check = func(card int) error { return d.checkMTU(card) }
 	d.cadence = cadence.New(cfg, d.data)
 	d.stats.IsRelaxed = d.cadence.Relaxed.Load
@@ -563,7 +563,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		d.log.Warn().Str("peer", from).Str("machine", termsafe.Foreign(p.Machine)).Msg("request for a secondary with a machine type that is none")
 		return false
 	}
-	size := guest.SizeOf(d.sizes.Asked(&p))
+	size := machine.SizeOf(d.sizes.Asked(&p))
 	d.reserved.guest = uint64(size.Memory)
 	otherCD := d.excuseCDs(from, &p)
 	if d.qemu.Load() == nil {
@@ -574,7 +574,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 			why, fetches = "host "+d.node+" has no room for the secondary: "+strings.Join(no, "; "), false
 		}
 		if why == "" {
-			if err := hostRoom.Reserve(&d.reserved, cmp.Or(guest.Resized(d.cfg, disks), d.cfg), p.Data); err != nil {
+			if err := hostRoom.Reserve(&d.reserved, cmp.Or(machine.Resized(d.cfg, disks), d.cfg), p.Data); err != nil {
 				why = "host " + d.node + " has no room for the secondary: " + err.Error()
 			}
 		}

@@ -60,7 +60,7 @@ func (d *Driver) checkVendor(asked *pair.Prepare, cpuInfo []byte) error {
 // listMTUs returns, for each network card of a primary, the MTU that another host's bridge needs.
 func listMTUs(cfg *config.Pair, t hardware.Traits) (all []int) {
 	for _, card := range cfg.Cards() {
-		all = append(all, cmp.Or(int(t.MTUs[card.HardwareAddr().String()]), min(guest.FindMTU(card), hardware.UsualMTU)))
+		all = append(all, cmp.Or(int(t.MTUs[card.HardwareAddr().String()]), min(machine.FindMTU(card), hardware.UsualMTU)))
 	}
 	return all
 }
@@ -75,7 +75,7 @@ func (d *Driver) checkMTU(i int) error {
 	if s := d.Sessions.shared.Load(); h != nil && s != nil && !d.speaking.Load() && i < len(s.asked.MTUs) {
 		need = s.asked.MTUs[i]
 	}
-	if have := guest.FindMTU(card); have < need {
+	if have := machine.FindMTU(card); have < need {
 		return fmt.Errorf("its MTU on %s is %d, and the VM uses %d: raise it, or lower network.mtu and run colod reboot", card.Bridge, have, need)
 	}
 	return nil

@@ -37,18 +37,18 @@ type qemuHandle struct {
 
 	// ran is the time of the newest RESUME that the watcher has handled, in ns since 1970.
 	ran     atomic.Int64
-	ended   sync.Once     // notes once that QEMU has left its images
-	unwatch func()        // ends the supervision
-	agent   *agent.Client // nil if the VM has no guest agent
-	cds     guest.OpenCDs // the CD images that this QEMU reads
+	ended   sync.Once       // notes once that QEMU has left its images
+	unwatch func()          // ends the supervision
+	agent   *agent.Client   // nil if the VM has no guest agent
+	cds     machine.OpenCDs // the CD images that this QEMU reads
 	// stopped is the time of the newest STOP that no RESUME has followed. For the watcher only.
 	stopped time.Time
 	colo    atomic.Bool // colod is copying the VM, or has copied it
 	// leaving is set while a migration that another program began is under way. For the watcher
 	// only.
 	leaving bool
-	machine string                     // QEMU's machine type; "" if QEMU did not report it
-	sized   atomic.Pointer[guest.Size] // the VM's memory and number of processors
+	machine string                       // QEMU's machine type; "" if QEMU did not report it
+	sized   atomic.Pointer[machine.Size] // the VM's memory and number of processors
 	// processor is the VM's virtual processor. It is empty if QEMU did not report it.
 	processor qmp.Processor
 	paused    pause                    // the present pause, if there is one
@@ -101,11 +101,11 @@ func (h *qemuHandle) Gone() <-chan struct{} { return h.done }
 func (h *qemuHandle) AwaitRun() { h.paused.await(longestPause) }
 
 // size returns the VM's memory and number of processors.
-func (h *qemuHandle) size() guest.Size { return *h.sized.Load() }
+func (h *qemuHandle) size() machine.Size { return *h.sized.Load() }
 
 // sizeOr returns the VM's size. If h is nil, it returns the size that the VM gets at its next start
 // on this host.
-func (h *qemuHandle) sizeOr(next *guest.Sizes) guest.Size {
+func (h *qemuHandle) sizeOr(next *machine.Sizes) machine.Size {
 	if h == nil {
 		return next.Next()
 	}
@@ -118,7 +118,7 @@ func (h *qemuHandle) sizeOr(next *guest.Sizes) guest.Size {
 // configuration counts again.
 func (h *qemuHandle) resized(ctx context.Context) bool {
 	memory, cpus, err := h.Size(ctx)
-	now := guest.Size{Memory: memory, SMP: cpus}
+	now := machine.Size{Memory: memory, SMP: cpus}
 	if err != nil || now == h.size() {
 		return false
 	}
@@ -271,13 +271,13 @@ func (h *qemuHandle) awaitResumePosted(ctx context.Context, resumed time.Time) e
 }
 
 // readSize asks QEMU for the VM's size. It returns want if QEMU does not report the size.
-func readSize(ctx context.Context, qemu platform.Machine, want guest.Size, log zerolog.Logger) guest.Size {
+func readSize(ctx context.Context, qemu platform.Machine, want machine.Size, log zerolog.Logger) machine.Size {
 	memory, cpus, err := qemu.Size(ctx)
 	if err != nil {
 		log.Warn().Err(err).Msg("QEMU does not report the VM's memory size and number of processors")
 		return want
 	}
-	return guest.Size{Memory: memory, SMP: cpus}
+	return machine.Size{Memory: memory, SMP: cpus}
 }
 
 // machineType asks QEMU for its machine type, including the type's version.

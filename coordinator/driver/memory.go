@@ -31,7 +31,7 @@ type savedGuest struct {
 
 // describe writes into p what a QEMU needs in order to continue from the running VM's memory.
 func (d *Driver) describe(p *pair.Prepare, h *qemuHandle) {
-	var cds guest.OpenCDs
+	var cds machine.OpenCDs
 	if h != nil {
 		cds = h.cds
 		p.NoTunnels, p.Traits = !h.Tunnels(), readTraits(h)
@@ -39,7 +39,7 @@ func (d *Driver) describe(p *pair.Prepare, h *qemuHandle) {
 		p.Vendor, p.MTUs = h.processor.Vendor, listMTUs(d.cfg, p.Traits)
 	}
 	cds.Describe(d.cfg, p)
-	p.Data, p.Variables = preflight.MeasureData(d.cfg, d.stateDir), guest.VariablesSize(d.cfg, d.stateDir)
+	p.Data, p.Variables = preflight.MeasureData(d.cfg, d.stateDir), machine.VariablesSize(d.cfg, d.stateDir)
 	d.sizes.Propose(p, h.sizeOr(d.sizes))
 }
 
@@ -60,14 +60,14 @@ func (d *Driver) describeForSnapshot() (json.RawMessage, error) {
 // model describes the machine that a new QEMU has to emulate.
 type model struct {
 	asked pair.Prepare // the description from the primary's host, or from the snapshot
-	size  guest.Size
+	size  machine.Size
 	sizes []int64 // of the VM's disks, in bytes, if they are not those configured here
 	state string  // the file with the VM's memory; "" if the memory comes from the other host
 }
 
 // pair returns a copy of the VM's configuration that has the model's machine.
 func (m *model) pair(cfg *config.Pair) *config.Pair {
-	p := guest.WithSize(cfg, m.size)
+	p := machine.WithSize(cfg, m.size)
 	p.VM.Tunnels, p.VM.Traits = !m.asked.NoTunnels, m.asked.Traits
 	if m.asked.Machine != "" {
 		kind, _, _ := strings.Cut(p.VM.Machine, ",")
@@ -76,7 +76,7 @@ func (m *model) pair(cfg *config.Pair) *config.Pair {
 	p.VM.Variables, p.VM.RunsOn, p.VM.CPU = m.asked.Variables, m.asked.Accel, cmp.Or(m.asked.CPU, p.VM.CPU)
 	p.VM.State = m.state
 	if m.sizes != nil {
-		p.Disks = guest.Resized(p, m.sizes).Disks
+		p.Disks = machine.Resized(p, m.sizes).Disks
 	}
 	return p
 }
@@ -93,13 +93,13 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	if err := json.Unmarshal(raw, &s); err != nil {
 		return nil, fmt.Errorf("read the snapshot's description of the VM: %w", err)
 	}
-	m := &model{size: guest.SizeOf(d.sizes.Asked(&s.Prepare)), asked: s.Prepare}
+	m := &model{size: machine.SizeOf(d.sizes.Asked(&s.Prepare)), asked: s.Prepare}
 	m.sizes = d.sizes.Agree(&s.Prepare)
 	// Agree has put this host's fingerprint into s if the two machines differ only in their sizes.
 	if s.Guest != d.sizes.Fingerprint() {
 		return nil, errors.New("the VM's configuration describes a different machine than the snapshot does")
 	}
-	if why := guest.OtherCDROM(d.cfg, &s.Prepare, d.node, "of the snapshot"); why != "" {
+	if why := machine.OtherCDROM(d.cfg, &s.Prepare, d.node, "of the snapshot"); why != "" {
 		return nil, errors.New(why)
 	}
 	own := d.network.Own()

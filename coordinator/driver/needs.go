@@ -33,7 +33,7 @@ import (
 
 // needs returns what a VM of the given size needs of its secondary's host. h is the QEMU on this
 // host, or nil if there is none.
-func needs(cfg *config.Pair, domain string, h *qemuHandle, size guest.Size) placement.Needs {
+func needs(cfg *config.Pair, domain string, h *qemuHandle, size machine.Size) placement.Needs {
 	vm := &cfg.VM
 	n := placement.Needs{
 		Pair: cfg.Name, Memory: uint64(size.Memory), SMP: size.SMP, Machine: vm.Machine, CPU: vm.CPU,

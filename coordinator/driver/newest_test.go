@@ -13,20 +13,20 @@ import (
 func TestArbiterRestored(t *testing.T) {
 	p := newTestPair(t)
 	dir := t.TempDir()
-	file, err := arbiter.OpenFile(dir)
+	file, err := witness.OpenFile(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.arbiter = file
-	old := arbiter.Record{Pair: "g", Generation: 1, Speaker: "b", Standby: "a"}
-	if _, err := file.Swap(t.Context(), arbiter.Record{}, old); err != nil {
+	old := witness.Record{Pair: "g", Generation: 1, Speaker: "b", Standby: "a"}
+	if _, err := file.Swap(t.Context(), witness.Record{}, old); err != nil {
 		t.Fatal(err)
 	}
 	backup, err := os.ReadFile(filepath.Join(dir, "g.record"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := file.Swap(t.Context(), old, arbiter.Record{Pair: "g", Generation: 2, Speaker: "a"}); err != nil {
+	if _, err := file.Swap(t.Context(), old, witness.Record{Pair: "g", Generation: 2, Speaker: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a := p.start("a")

@@ -74,7 +74,7 @@ func (n *notes) file(name string) string { return filepath.Join(n.Dir, name) }
 
 // Newest keeps the newest ownership record that the host knows, so that a witness which was
 // restored from an older backup is noticed.
-func (n *notes) Newest(r arbiter.Record) {
+func (n *notes) Newest(r witness.Record) {
 	if r != n.newest.Record {
 		n.Keep(r, n.Arbiter())
 	}
@@ -82,7 +82,7 @@ func (n *notes) Newest(r arbiter.Record) {
 
 // Keep is Newest for a record from the witness with the identity arbiterID. "" means that no
 // witness has answered yet, and the note keeps the identity that it has.
-func (n *notes) Keep(r arbiter.Record, arbiterID string) {
+func (n *notes) Keep(r witness.Record, arbiterID string) {
 	now := pair.Newest{Record: r, Arbiter: cmp.Or(arbiterID, n.newest.Arbiter), Named: n.newest.Named && r == n.newest.Record}
 	if now != n.newest && r.Exists() {
 		n.newest = now
@@ -112,7 +112,7 @@ func ListSavedRecords(stateDir string) (all []pair.Newest, err error) {
 // Named notes that the record known is about to be swapped for next. If next names a secondary,
 // that host may then take over, and this host has to remember that across a restart. The swap waits
 // for the returned channel, which is closed when the write of the note has ended.
-func (n *notes) Named(known, next arbiter.Record) <-chan struct{} {
+func (n *notes) Named(known, next witness.Record) <-chan struct{} {
 	kept := make(chan struct{})
 	if next.Standby == "" {
 		close(kept)

@@ -45,7 +45,7 @@ const patience = 30 * time.Second
 // driver to the other, and connections use the loopback device.
 type testPair struct {
 	*platformtest.Site
-	arbiter arbiter.Arbiter
+	arbiter witness.Arbiter
 	// of the configuration of sides that are started; nil: none
 	change func(*config.Pair)
 	wrap   func(platform.Platform) platform.Platform // likewise of their platform
@@ -82,7 +82,7 @@ type testSide struct {
 func newTestPair(t *testing.T) *testPair {
 	t.Helper()
 	p := &testPair{Site: platformtest.NewSite(t), sides: map[string]*testSide{}}
-	arb, err := arbiter.OpenFile(t.TempDir())
+	arb, err := witness.OpenFile(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

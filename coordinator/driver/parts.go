@@ -30,7 +30,7 @@ import (
 // machine's first event.
 func (d *Driver) openParts(o Options) pair.Start {
 	save := func(job func()) { d.workers.disk.do(job) }
-	d.sizes = guest.OpenSizes(guest.SizesOptions{
+	d.sizes = machine.OpenSizes(machine.SizesOptions{
 		Pair: d.cfg, Node: d.node, StateDir: d.stateDir, Log: d.log, Save: save, Disks: d.disks.Sizes,
 		Changed: func() { d.loop.box.post(func() { d.sizes.Tell(d.say) }) },
 	})

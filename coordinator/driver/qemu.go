@@ -58,7 +58,7 @@ func (d *Driver) turn() platform.Turn { return platform.Turn{VM: d.qemu.Load().r
 
 // take makes a QEMU the driver's, and starts to watch it. id is the pair machine's number for it.
 // want is the VM's size, in case QEMU does not report it.
-func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle {
+func (d *Driver) take(qemu platform.VM, id uint64, want machine.Size) *qemuHandle {
 	h := &qemuHandle{VM: qemu, id: id, quit: make(chan struct{}), done: make(chan struct{})}
 	h.run = &platform.Running{VM: qemu, ID: id, Quit: h.quit, Aside: h.aside.begin}
 	ctx, cancel := context.WithTimeout(context.Background(), machineTimeout)
@@ -67,7 +67,7 @@ func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle 
 	h.sized.Store(&size)
 	h.machine, h.processor = machineType(ctx, qemu, d.log), readProcessor(ctx, qemu, d.log)
 	h.confined, h.confinedWhy = qemu.Confined()
-	h.cds = guest.OpenCDROMs(d.cfg, qemu.PID())
+	h.cds = machine.OpenCDROMs(d.cfg, qemu.PID())
 	events, stop := qemu.Events()
 	h.unwatch = d.superviseQEMU(h)
 	if d.cfg.VM.OwnAgent() {
@@ -80,8 +80,8 @@ func (d *Driver) take(qemu platform.VM, id uint64, want guest.Size) *qemuHandle 
 	d.clock.Wake()
 	// Read the sizes of the disks, and how QEMU writes them.
 	d.disks.Look(d.turn())
-	if path := guest.Variables(d.cfg, d.stateDir); path != "" {
-		d.watchers.Go(func() { guest.SyncVariables(path, h.quit) })
+	if path := machine.Variables(d.cfg, d.stateDir); path != "" {
+		d.watchers.Go(func() { machine.SyncVariables(path, h.quit) })
 	}
 	d.watchers.Go(func() {
 		defer close(h.done)
@@ -330,7 +330,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	began := time.Now()
 	// original is the machine whose memory the new QEMU continues from: the primary, or the VM in a
 	// snapshot. It stays nil if the VM boots.
-	cfg, original := guest.WithSize(d.cfg, d.sizes.Next()), (*model)(nil)
+	cfg, original := machine.WithSize(d.cfg, d.sizes.Next()), (*model)(nil)
 	if a.Incoming {
 		original = &s.model
 		if s.sizes != nil {
@@ -382,7 +382,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 	if !loadsSnapshot {
 		d.noteWorking(statedir.NoteWorking)
 	}
-	h := d.take(qemu, a.Op, guest.SizeOf(cfg))
+	h := d.take(qemu, a.Op, machine.SizeOf(cfg))
 	if !a.Incoming {
 		d.clock.Loss.Set(0)
 	}

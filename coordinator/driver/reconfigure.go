@@ -16,7 +16,7 @@ import (
 // The hosts need not do this at the same time. Only the primary's host compares output and starts
 // checkpoints, and in each checkpoint it tells the other host whether output is buffered.
 func (d *Driver) Reconfigure(ctx context.Context, p *config.Pair) error {
-	if why := settings.ExplainNewSecondary(d.cfg, p); why != "" {
+	if why := site.ExplainNewSecondary(d.cfg, p); why != "" {
 		return errors.New("the VM needs a new secondary: " + why)
 	}
 	err := d.loop.callIn(ctx, func() {

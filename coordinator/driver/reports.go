@@ -25,7 +25,7 @@ import (
 type reportsOptions struct {
 	Node  *config.Config
 	Pair  *config.Pair
-	Cards *guestnet.Cards // the VM's network cards
+	Cards *cards.Cards // the VM's network cards
 	Log   zerolog.Logger
 	// Present returns the VM's configuration with the settings that have been changed since the
 	// start.

@@ -221,22 +221,22 @@ func TestRollbackAfterRestart(t *testing.T) {
 
 // awayArbiter is a witness that can be made unreachable.
 type awayArbiter struct {
-	arbiter.Arbiter
+	witness.Arbiter
 	away atomic.Bool
 }
 
 var errAway = errors.New("no member answers")
 
-func (a *awayArbiter) Get(ctx context.Context, pair string) (arbiter.Record, error) {
+func (a *awayArbiter) Get(ctx context.Context, pair string) (witness.Record, error) {
 	if a.away.Load() {
-		return arbiter.Record{}, errAway
+		return witness.Record{}, errAway
 	}
 	return a.Arbiter.Get(ctx, pair)
 }
 
-func (a *awayArbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
+func (a *awayArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	if a.away.Load() {
-		return arbiter.Record{}, errAway
+		return witness.Record{}, errAway
 	}
 	return a.Arbiter.Swap(ctx, prev, next)
 }

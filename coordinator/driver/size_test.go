@@ -16,10 +16,10 @@ import (
 func TestSizeFollows(t *testing.T) {
 	const m = 1 << 20
 	p := newTestPair(t)
-	configure := func(s guest.Size) {
-		p.change = func(c *config.Pair) { *c = *guest.WithSize(c, s) }
+	configure := func(s machine.Size) {
+		p.change = func(c *config.Pair) { *c = *machine.WithSize(c, s) }
 	}
-	has := func(when string, want guest.Size, nodes ...string) {
+	has := func(when string, want machine.Size, nodes ...string) {
 		t.Helper()
 		for _, node := range nodes {
 			if memory, cpus, _ := p.VM(node).Size(t.Context()); memory != want.Memory || cpus != want.SMP {
@@ -38,7 +38,7 @@ func TestSizeFollows(t *testing.T) {
 		}
 		s.awaitState("protected", "speaker")
 	}
-	old, large, other := guest.Size{Memory: 64 * m, SMP: 1}, guest.Size{Memory: 128 * m, SMP: 4}, guest.Size{Memory: 96 * m, SMP: 2}
+	old, large, other := machine.Size{Memory: 64 * m, SMP: 1}, machine.Size{Memory: 128 * m, SMP: 4}, machine.Size{Memory: 96 * m, SMP: 2}
 	a, b := p.protected()
 
 	configure(large)

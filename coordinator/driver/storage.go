@@ -64,7 +64,7 @@ func (d *Driver) Backups() *backup.Backups { return &d.backups }
 
 // tellWorth tells the pair machine whether the images here are those with which the VM ran last. It
 // does nothing while a QEMU has the images. Any goroutine may call it.
-func (d *Driver) tellWorth(r arbiter.Record) {
+func (d *Driver) tellWorth(r witness.Record) {
 	if d.VM() == nil {
 		// The ownership record of another VM may have named these replaced hosts.
 		replaced := statedir.ListReplaced(d.stateDir)

@@ -17,8 +17,8 @@ import (
 
 // chooseTraits returns the traits of a VM that boots now.
 func (d *Driver) chooseTraits(cfg *config.Pair) hardware.Traits {
-	traits := guest.ChooseTraits(cfg)
-	if !guest.TakesAgentPort(cfg) {
+	traits := machine.ChooseTraits(cfg)
+	if !machine.TakesAgentPort(cfg) {
 		return traits
 	}
 	older := d.network.FindHostWithoutAgentPort(d.Config().Peers(d.node))
@@ -48,7 +48,7 @@ func reportTraits(ctx context.Context, cfg *config.Pair, h *qemuHandle) {
 	}
 	for _, card := range cfg.Cards() {
 		mac := card.HardwareAddr().String()
-		if mtu := guest.FindMTU(card); mtu < hardware.UsualMTU && traits.MTUs[mac] == 0 {
+		if mtu := machine.FindMTU(card); mtu < hardware.UsualMTU && traits.MTUs[mac] == 0 {
 			fallback.UntoldMTU.Report(ctx, fmt.Sprintf("its card %s needs an MTU of %d", mac, mtu))
 		}
 	}

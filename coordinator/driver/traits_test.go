@@ -24,7 +24,7 @@ func TestTraitsAtBoot(t *testing.T) {
 		"a card that cannot tell": {config.Network{MTU: 1400, Model: "e1000e"}, lean},
 	} {
 		c.card.MAC = mac
-		got := guest.ChooseTraits(&config.Pair{Network: c.card})
+		got := machine.ChooseTraits(&config.Pair{Network: c.card})
 		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}

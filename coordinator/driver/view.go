@@ -38,7 +38,7 @@ type view struct {
 	reason string
 	cause  pair.Cause // of reason
 	since  time.Time  // when the VM entered this state
-	record arbiter.Record
+	record witness.Record
 	peer   api.Peer   // the other host of the session or the record, or else the first peer
 	peers  []api.Peer // all other hosts of the VM
 	paused bool
@@ -76,16 +76,16 @@ type traffic struct {
 	cards       []proxy.Stats // of each card; nil if there is only one
 }
 
-func countTraffic(of *guestnet.Cards) traffic {
-	cards := of.Each()
-	if len(cards) == 1 {
+func countTraffic(of *cards.Cards) traffic {
+	networks := of.Each()
+	if len(networks) == 1 {
 		return traffic{Stats: of.Data().Stats()}
 	}
-	each := make([]proxy.Stats, len(cards))
-	for i, card := range cards {
+	each := make([]proxy.Stats, len(networks))
+	for i, card := range networks {
 		each[i] = card.Stats()
 	}
-	return traffic{guestnet.Sum(each), each}
+	return traffic{cards.Sum(each), each}
 }
 
 // openViews is called before the loop begins.
@@ -165,7 +165,7 @@ func (d *Driver) VM() *platform.Running { return d.qemu.Load().running() }
 func (d *Driver) Maintained() bool { return d.notes.Maintenance() != nil }
 
 // LastRecord returns the ownership record as the pair machine last saw it.
-func (d *Driver) LastRecord() arbiter.Record {
+func (d *Driver) LastRecord() witness.Record {
 	v, _ := d.views.pair.ask()
 	return v.record
 }
@@ -308,7 +308,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 }
 
 // isStoredShutdown reports whether w says that the VM was shut down under the ownership record r.
-func isStoredShutdown(w restart.Wish, r arbiter.Record) bool {
+func isStoredShutdown(w restart.Wish, r witness.Record) bool {
 	return w.Stage == restart.Cancelled && w.Why == restart.Shutdown && w.Generation == r.Generation
 }
 

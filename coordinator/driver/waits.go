@@ -31,7 +31,7 @@ import (
 // waits collects the VM's waits for a host, between two checks by the judge.
 type waits struct {
 	mu      sync.Mutex
-	outputs pace.Session // the counters of the data paths
+	outputs lag.Session // the counters of the data paths
 
 	isLate          bool          // the next checkpoint is needed because the secondary was late
 	lateCheckpoints uint64        // the number of such checkpoints
@@ -40,7 +40,7 @@ type waits struct {
 
 // takeOutputs stores the counters of the data paths, one for each network card.
 func (w *waits) takeOutputs(cards []proxy.Stats) {
-	var sum pace.Session
+	var sum lag.Session
 	for _, c := range cards {
 		sum.OutputWait += c.SecondaryLate
 		sum.SecondaryFirst, sum.PrimaryFirst = sum.SecondaryFirst+c.SecondaryFirst, sum.PrimaryFirst+c.PrimaryFirst
@@ -79,7 +79,7 @@ func (w *waits) takeCheckpoint(waited time.Duration) {
 }
 
 // readCounters returns what has been counted, across all sessions.
-func (w *waits) readCounters() pace.Session {
+func (w *waits) readCounters() lag.Session {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.outputs
@@ -108,11 +108,11 @@ func (d *Driver) readWaits(h *qemuHandle) (onState bool, a supervise.Awaits) {
 		case st.Phase == relay.Loading, st.Phase == relay.Transferring && (st.Unread || !a.Pause && s.findLead().IsAhead()):
 			// The secondary has to act: it loads the state, has not read all that was sent, or
 			// still lacks a checkpoint from which the primary has already resumed.
-			a.Session.Turn = pace.OtherTurn
+			a.Session.Turn = lag.OtherTurn
 		case st.Phase == relay.Transferring, st.Phase == relay.Idle && d.barrier.isClosed():
 			// The state is being sent, or a checkpoint was triggered and has no reply yet. Either
 			// QEMU may be the slow one.
-			a.Session.Turn = pace.EitherTurn
+			a.Session.Turn = lag.EitherTurn
 		}
 	}
 	return s.Waits(), a
@@ -120,16 +120,16 @@ func (d *Driver) readWaits(h *qemuHandle) (onState bool, a supervise.Awaits) {
 
 // reportHeldBack gives the pair machine a verdict of the judge. It leaves out a primary's slow
 // disk, which is only a warning, because nothing shows that the other host's disk would be faster.
-func (d *Driver) reportHeldBack(v pace.Verdict) {
+func (d *Driver) reportHeldBack(v lag.Verdict) {
 	h := d.qemu.Load()
-	if h == nil || v.Part == pace.OwnDisk && d.speaking.Load() {
+	if h == nil || v.Part == lag.OwnDisk && d.speaking.Load() {
 		return
 	}
 	by := pair.ThisHost
 	switch v.Part {
-	case pace.OtherDisk:
+	case lag.OtherDisk:
 		by = pair.OtherDisk
-	case pace.OtherQEMU:
+	case lag.OtherQEMU:
 		by = pair.OtherQEMU
 	}
 	d.post(pair.HeldBack{VM: h.id, By: by, Reason: v.Reason, IsSilent: v.IsSilent, IsOvertaken: v.IsOvertaken})

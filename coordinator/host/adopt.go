@@ -40,8 +40,8 @@ func (h *Host) ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (platform
 }
 
 // guestPorts reads the VLANs and the isolation of the VM's taps on their bridges.
-func guestPorts(taps []string) (map[string]*guest.Port, error) {
-	all := map[string]*guest.Port{}
+func guestPorts(taps []string) (map[string]*machine.Port, error) {
+	all := map[string]*machine.Port{}
 	for _, tap := range taps {
 		p, err := netfilter.PortOf(tap)
 		if err != nil {
@@ -50,7 +50,7 @@ func guestPorts(taps []string) (map[string]*guest.Port, error) {
 		if p == nil {
 			continue
 		}
-		out := &guest.Port{Isolated: p.Isolated}
+		out := &machine.Port{Isolated: p.Isolated}
 		for _, v := range p.VLANs {
 			out.VLAN = append(out.VLAN, config.VLANRange(v))
 		}
@@ -60,8 +60,8 @@ func guestPorts(taps []string) (map[string]*guest.Port, error) {
 }
 
 // InspectVM inspects the QEMU behind a monitor socket. It also returns the machine that the VM's
-// configuration produces, for [guest.Compare].
-func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*guest.Running, *qmp.Machine, error) {
+// configuration produces, for [machine.Compare].
+func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*machine.Running, *qmp.Machine, error) {
 	accel, err := h.accel.choose(ctx, &p.VM)
 	if err != nil {
 		return nil, nil, err
@@ -71,22 +71,22 @@ func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*
 		return nil, nil, fmt.Errorf("%w: the socket must be one on which QEMU itself listens (-qmp unix:PATH,server=on,wait=off), and nobody else may be connected", err)
 	}
 	defer vm.Close()
-	got, err := guest.Inspect(ctx, vm)
+	got, err := machine.Inspect(ctx, vm)
 	if err != nil {
 		return nil, nil, err
 	}
 	if got.Ports, err = guestPorts(got.Process.Taps); err != nil {
 		return nil, nil, err
 	}
-	got.Variables = guest.Variables(p, h.stateDir)
+	got.Variables = machine.Variables(p, h.stateDir)
 	p = new(*p)
 	p.VM.Traits = hardware.ReadTraits(got.Process.Args) // as the secondary will have them
-	cfg := guest.VMConfig(p, os.TempDir(), accel)
-	if cfg.Firmware, err = guest.FindFirmware(p, h.stateDir); err != nil {
+	cfg := machine.VMConfig(p, os.TempDir(), accel)
+	if cfg.Firmware, err = machine.FindFirmware(p, h.stateDir); err != nil {
 		return nil, nil, err
 	}
 	cfg.Tap = ""
-	cfg.Args = append(guest.NICArgs(p), append(guest.Disks(p, h.stateDir).Args(false), cfg.Args...)...)
+	cfg.Args = append(machine.NICArgs(p), append(machine.Disks(p, h.stateDir).Args(false), cfg.Args...)...)
 	want, err := qmp.Expect(ctx, cfg)
 	return got, want, err
 }

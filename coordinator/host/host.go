@@ -189,7 +189,7 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := guest.Prepare(p, dir, h.stateDir, accel)
+	cfg, err := machine.Prepare(p, dir, h.stateDir, accel)
 	if err != nil {
 		return nil, err
 	}
@@ -201,9 +201,9 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 	cfg.Private = slices.DeleteFunc(h.listPrivateFiles(), func(path string) bool {
 		return slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Path == path })
 	})
-	layout := guest.Disks(p, h.stateDir)
+	layout := machine.Disks(p, h.stateDir)
 	layout.Private, cfg.Backing = cfg.Private, layout.Backing
-	disks, err := guest.PrepareDisks(ctx, layout, incoming)
+	disks, err := machine.PrepareDisks(ctx, layout, incoming)
 	if err != nil {
 		return nil, err
 	}

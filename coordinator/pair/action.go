@@ -46,7 +46,7 @@ type (
 	// Swap replaces the ownership record by Next, if it still is Prev; result Swapped.
 	Swap struct {
 		Op         uint64
-		Prev, Next arbiter.Record
+		Prev, Next witness.Record
 	}
 
 	// FindVM looks for a running QEMU of this VM and adopts it; result VMFound.

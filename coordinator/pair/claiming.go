@@ -171,7 +171,7 @@ func (st *claimingState) writeClaim() {
 		// The mark tells the next colod that the pause is not an operator's.
 		reason = ownership.FormatResume(reason)
 	}
-	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, reason)
+	m.swapRecord(witness.Record{Speaker: m.cfg.Self}, reason)
 }
 
 // handleEvent retries the claim until it is won or lost.
@@ -331,7 +331,7 @@ func (st *claimingState) canGiveBack() bool {
 
 // giveBack writes the host that handed over back into the record. No output has left this host.
 func (st *claimingState) giveBack(why string) {
-	st.m.swapRecord(arbiter.Record{Speaker: st.node}, ownership.FormatResume(why))
+	st.m.swapRecord(witness.Record{Speaker: st.node}, ownership.FormatResume(why))
 }
 
 // mustFence reports whether fencing is configured and the other host may still send output: that

@@ -6,4 +6,4 @@ import (
 )
 
 // IsDeleted reports whether an ownership record says that its VM was deleted.
-func IsDeleted(r arbiter.Record) bool { return r.Ended && ownership.ParseReason(r.Reason).Deleted }
+func IsDeleted(r witness.Record) bool { return r.Ended && ownership.ParseReason(r.Reason).Deleted }

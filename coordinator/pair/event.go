@@ -33,7 +33,7 @@ func Why(err error) string {
 
 // Newest is the newest ownership record that a host knows.
 type Newest struct {
-	Record  arbiter.Record `json:"record"`
+	Record  witness.Record `json:"record"`
 	Arbiter string         `json:"arbiter"` // identity of the witness that holds the record
 	// a secondary was about to be written into the record, and may have taken over
 	Named bool `json:"named,omitempty"`
@@ -105,7 +105,7 @@ type (
 	// RecordRead is the result of ReadRecord.
 	RecordRead struct {
 		Op      uint64
-		Record  arbiter.Record
+		Record  witness.Record
 		Err     string
 		Arbiter string // identity of the witness, where it is known; also with an error
 	}
@@ -113,21 +113,21 @@ type (
 	Swapped struct {
 		Op      uint64
 		Outcome Outcome
-		Record  arbiter.Record // the current record, for SwapWon and SwapLost
+		Record  witness.Record // the current record, for SwapWon and SwapLost
 		Err     string
 		Arbiter string // as in RecordRead
 	}
 )
 
 // SwapResult is the event that follows from what a witness's Swap returned.
-func SwapResult(op uint64, r arbiter.Record, err error) Swapped {
+func SwapResult(op uint64, r witness.Record, err error) Swapped {
 	ev := Swapped{Op: op, Record: r}
 	switch {
 	case err == nil:
 		ev.Outcome = SwapWon
-	case errors.Is(err, arbiter.ErrLost):
+	case errors.Is(err, witness.ErrLost):
 		ev.Outcome = SwapLost
-	case arbiter.Unknown(err):
+	case witness.Unknown(err):
 		ev.Outcome, ev.Err = SwapUnknown, err.Error()
 	default:
 		ev.Outcome, ev.Err = SwapFailed, err.Error()

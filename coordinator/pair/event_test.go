@@ -11,14 +11,14 @@ import (
 
 // TestSwapResult: only what a witness is sure of is won, lost or failed.
 func TestSwapResult(t *testing.T) {
-	r := arbiter.Record{Pair: "g", Generation: 3, Speaker: "a"}
+	r := witness.Record{Pair: "g", Generation: 3, Speaker: "a"}
 	for _, c := range []struct {
 		err  error
 		want Outcome
 	}{
 		{nil, SwapWon},
-		{fmt.Errorf("etcd: %w", arbiter.ErrLost), SwapLost},
-		{fmt.Errorf("etcd: %w", arbiter.ErrUnknown), SwapUnknown},
+		{fmt.Errorf("etcd: %w", witness.ErrLost), SwapLost},
+		{fmt.Errorf("etcd: %w", witness.ErrUnknown), SwapUnknown},
 		{fmt.Errorf("etcd: %w", context.DeadlineExceeded), SwapUnknown},
 		{errors.New("refused"), SwapFailed},
 	} {

@@ -143,7 +143,7 @@ func (m *Machine) reconcileForcedRecord(ev Event) {
 			m.protectAgain()
 		}
 	case m.owner.IsClaimable(), m.claiming.overrulesRecord():
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, m.reason)
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, m.reason)
 	default:
 		m.toFenced("another host has taken over: " + m.owner.Record.String())
 	}

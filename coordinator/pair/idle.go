@@ -189,7 +189,7 @@ func (st *idleState) chooseState() {
 		}
 	case !m.owner.Record.Exists() && mayCreateRecord:
 		st.wait = waitCreate
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "new VM")
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "new VM")
 	case !m.owner.Record.Exists() && hasQEMU:
 		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
@@ -197,7 +197,7 @@ func (st *idleState) chooseState() {
 	case hasQEMU && m.owner.RestartedAfterEnd():
 		// The witness's record says that the VM has ended, but the VM was started here since.
 		st.wait = waitCreate
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "written again: the witness had an older record")
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "written again: the witness had an older record")
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 	case m.owner.Record.Speaker == m.cfg.Self:

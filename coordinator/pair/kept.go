@@ -77,7 +77,7 @@ func (m *Machine) continueKept(a Ask) string {
 // from the record that the VM runs here.
 func (m *Machine) confirmHandover() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
 	}
 }
 

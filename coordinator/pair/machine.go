@@ -166,7 +166,7 @@ func (m *Machine) Reason() string {
 }
 
 // Record is the ownership record as last seen.
-func (m *Machine) Record() arbiter.Record { return m.owner.Record }
+func (m *Machine) Record() witness.Record { return m.owner.Record }
 
 // Arbiter is the identity of the witness that Record comes from; "" until it is known.
 func (m *Machine) Arbiter() string { return m.owner.Arbiter }

@@ -161,7 +161,7 @@ type (
 	// Armed says that the ownership record names the receiver as secondary.
 	Armed struct {
 		Session string         `json:"session"`
-		Record  arbiter.Record `json:"record"`
+		Record  witness.Record `json:"record"`
 	}
 	// Abort ends a session.
 	Abort struct {

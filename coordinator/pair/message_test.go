@@ -18,7 +18,7 @@ var samples = []Message{
 	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
-	Armed{Session: "ab-1", Record: arbiter.Record{Pair: "g", Generation: 8, Speaker: "a", Standby: "b", Reason: "protected"}},
+	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Speaker: "a", Standby: "b", Reason: "protected"}},
 	Abort{Session: "ab-1", Reason: "link lost"},
 	PeerVMDied{Session: "ab-1", Generation: 8, Reason: "killed"},
 	PeerEnded{Generation: 8, Reason: "guest-shutdown"},
@@ -164,7 +164,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	if arg&1 != 0 {
 		err = "failed"
 	}
-	rec := arbiter.Record{Pair: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Speaker: "a"}
+	rec := witness.Record{Pair: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Speaker: "a"}
 	if arg&2 != 0 {
 		rec.Speaker = "b"
 	}

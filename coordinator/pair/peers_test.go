@@ -15,7 +15,7 @@ func standby(t *testing.T) *Machine {
 	m.Step(PeerUp{Peer: "a"})
 	m.Step(PeerUp{Peer: "c"})
 	m.Step(VMFound{Op: m.qemu.finding})
-	m.Step(RecordRead{Op: m.owner.ReadOp, Record: arbiter.Record{Pair: "g", Generation: 3, Speaker: "a"}})
+	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 3, Speaker: "a"}})
 	m.Step(Muted{Op: m.path.muting})
 	if m.State() != Standby || !m.isReady() {
 		t.Fatalf("%s, %s", m.State(), m.Reason())
@@ -48,7 +48,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 	if len(sent[Refused](acts)) != 0 || m.State() != Standby {
 		t.Fatalf("a newer generation is to be looked at: %v", acts)
 	}
-	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: arbiter.Record{Pair: "g", Generation: 4, Speaker: "a", Standby: "d"}})
+	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 4, Speaker: "a", Standby: "d"}})
 	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Standby {
 		t.Fatalf("the record does not name it: %v", acts)
 	}

@@ -180,7 +180,7 @@ func (ps *peerSet) isServing(s Status) bool {
 
 // isPrimaryServing reports whether the primary that r names is connected, and serves clients under
 // the generation of r.
-func (ps *peerSet) isPrimaryServing(r arbiter.Record) bool {
+func (ps *peerSet) isPrimaryServing(r witness.Record) bool {
 	s := ps.lastStatus(r.Speaker)
 	return s != nil && s.HasVM && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
 }

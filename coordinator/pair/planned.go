@@ -329,7 +329,7 @@ func (p *planner) handleRead(ev RecordRead) {
 func (p *planner) dropSecondary() {
 	m := p.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, p.explainDrop())
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, p.explainDrop())
 	}
 }
 

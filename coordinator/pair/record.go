@@ -22,7 +22,7 @@ import (
 //   - takeResult reports whether a result is that of the awaited action, and then ends the wait.
 
 // swapRecord asks the witness to replace the ownership record with next.
-func (m *Machine) swapRecord(next arbiter.Record, reason string) {
+func (m *Machine) swapRecord(next witness.Record, reason string) {
 	next.Reason = clip(identity.StripMark(reason))
 	a := Swap{Op: m.out.newOp()}
 	if m.owner.IsStale() && m.mayRewriteRecord() {
@@ -198,7 +198,7 @@ func (m *Machine) rewriteStaleRecord() {
 		if m.owner.IsUsurped() {
 			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.Pair)})
 		}
-		m.swapRecord(arbiter.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
+		m.swapRecord(witness.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
 	case m.owner.RewriteRequested:
 		m.answerRewrite("there is nothing to force; " + m.state.Describe(m.reason))
 	}

@@ -94,7 +94,7 @@ func (p *planner) handleUnbind(ev Unbound) {
 func (p *planner) recordRelease() {
 	m := p.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the VM keeps running without colod")
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the VM keeps running without colod")
 	}
 }
 
@@ -148,4 +148,4 @@ func ReleasedOn(node string) string { return ownership.FormatReleased(node) }
 
 // IsReleased reports whether the ownership record says that the VM was released on its primary's
 // host, where it may still run without colod.
-func IsReleased(r arbiter.Record) bool { return r.Ended && ownership.IsReleasedOn(r.Reason, r.Speaker) }
+func IsReleased(r witness.Record) bool { return r.Ended && ownership.IsReleasedOn(r.Reason, r.Speaker) }

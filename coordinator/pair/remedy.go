@@ -95,7 +95,7 @@ func (r *remedy) dropSecondary(why string) {
 func (r *remedy) writeRecord() {
 	m := r.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, r.dropWhy)
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, r.dropWhy)
 	}
 	m.clock.set(timerRemedy, m.cfg.RecordPoll)
 }

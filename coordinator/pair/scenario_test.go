@@ -73,8 +73,8 @@ type story struct {
 	t     *testing.T
 	names []string
 	nodes map[string]*storyNode
-	recs  map[string]arbiter.Record // by witness
-	saved map[string]arbiter.Record // by "backup"
+	recs  map[string]witness.Record // by witness
+	saved map[string]witness.Record // by "backup"
 	cut   bool
 	now   time.Duration
 	out   strings.Builder
@@ -87,7 +87,7 @@ type mail struct {
 }
 
 func newStory(t *testing.T) *story {
-	s := &story{t: t, recs: map[string]arbiter.Record{}}
+	s := &story{t: t, recs: map[string]witness.Record{}}
 	s.setNodes(2)
 	return s
 }
@@ -239,7 +239,7 @@ func (s *story) answer(n *storyNode, a Action) {
 			s.recs[n.arbiter] = a.Next
 			ev.Record = a.Next
 			if err != "" {
-				ev.Outcome, ev.Record = SwapUnknown, arbiter.Record{}
+				ev.Outcome, ev.Record = SwapUnknown, witness.Record{}
 			}
 		}
 		s.step(n, ev)
@@ -422,10 +422,10 @@ func (s *story) line(text string) {
 	case "backup":
 		s.saved = maps.Clone(s.recs)
 	case "restore":
-		s.recs = map[string]arbiter.Record{}
+		s.recs = map[string]witness.Record{}
 		maps.Copy(s.recs, s.saved)
 	case "seed": // witness, primary, secondary
-		s.recs[f[1]] = arbiter.Record{Pair: "g", Generation: 2, Speaker: f[2], Standby: strings.Join(f[3:], "")}
+		s.recs[f[1]] = witness.Record{Pair: "g", Generation: 2, Speaker: f[2], Standby: strings.Join(f[3:], "")}
 	case "nodes":
 		count, err := strconv.Atoi(f[1])
 		if err != nil {

@@ -27,7 +27,7 @@ func show(v any) string {
 		switch x := x.(type) {
 		case time.Time:
 			parts = append(parts, fmt.Sprintf("%s=%s", t.Field(i).Name, x.Format("05.000")))
-		case arbiter.Record:
+		case witness.Record:
 			parts = append(parts, fmt.Sprintf("%s={%s}", t.Field(i).Name, x))
 		case Message:
 			parts = append(parts, show(x))

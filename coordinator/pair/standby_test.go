@@ -23,7 +23,7 @@ func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
 		{"another node is lost", PeerDown{Peer: "c"}, Syncing},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}})
-		m.owner.Learn(arbiter.Record{Pair: "g", Generation: 3, Speaker: "b"})
+		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Speaker: "b"})
 		m.toStandby("the VM runs on host b")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3}})

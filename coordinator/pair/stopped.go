@@ -107,7 +107,7 @@ func (st *stoppedState) recordEnd() {
 	}
 	// After a failed swap (MustReread), the next poll has to show the record first.
 	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && st.isOutputBlocked() {
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
 	}
 }
 
@@ -196,7 +196,7 @@ func (st *stoppedState) handleSwap(ev Swapped) {
 	case m.owner.Record.Ended:
 		// The other host has recorded the VM's end meanwhile. The start is meant to undo that end,
 		// so the swap is repeated.
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "started by an operator")
 	case m.owner.Record.Speaker == m.cfg.Self:
 		st.starting = false
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
@@ -306,7 +306,7 @@ func (st *stoppedState) startVM(a Ask) string {
 		m.restarts = 0
 		st.starting, st.settled, st.wished, st.restart = true, false, a.Wished, ""
 		st.forgot, st.deleting = false, false
-		m.swapRecord(arbiter.Record{Speaker: m.cfg.Self}, "started by an operator")
+		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "started by an operator")
 	}
 	return ""
 }

@@ -300,7 +300,7 @@ func (st *syncingState) recordSecondary() {
 	if st.why != "" {
 		reason += ": " + st.why
 	}
-	m.swapRecord(arbiter.Record{Speaker: m.cfg.Self, Standby: m.partner}, reason)
+	m.swapRecord(witness.Record{Speaker: m.cfg.Self, Standby: m.partner}, reason)
 }
 
 // handleSwap handles the outcome of recordSecondary.

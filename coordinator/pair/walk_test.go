@@ -28,7 +28,7 @@ func newWalker(t *testing.T, seed uint64) *walker {
 		Outside: seed%7 == 0, Fencing: seed%4 == 0, FencingRequired: seed%8 == 0, IdleInterval: 2 * time.Second, RebootCrashed: seed%2 == 0,
 	})
 	if seed%3 == 0 {
-		w.recs[""] = arbiter.Record{Pair: "g", Generation: 1, Speaker: "b"}
+		w.recs[""] = witness.Record{Pair: "g", Generation: 1, Speaker: "b"}
 	}
 	return w
 }
@@ -79,7 +79,7 @@ func (w *walker) hear(a Send) {
 
 // record is written by another host.
 func (w *walker) record(speaker, standby string) {
-	w.recs[""] = arbiter.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Speaker: speaker, Standby: standby}
+	w.recs[""] = witness.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Speaker: speaker, Standby: standby}
 }
 
 // other is what somebody else does: the other hosts, the world, operators.

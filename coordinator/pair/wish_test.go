@@ -12,7 +12,7 @@ import (
 // wishHost is the pair machine of host a, with a witness and a QEMU that do what they are asked.
 type wishHost struct {
 	*Machine
-	record   arbiter.Record
+	record   witness.Record
 	view     restart.View
 	now      time.Duration
 	launches int
@@ -25,7 +25,7 @@ type wishHost struct {
 
 const markedReason = "to start again after a reboot; the VM was stopped"
 
-func newWishHost(record arbiter.Record, first ...Event) *wishHost {
+func newWishHost(record witness.Record, first ...Event) *wishHost {
 	record.Pair = "g"
 	h := &wishHost{Machine: New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Strict: true}), record: record}
 	h.take(append([]Event{Start{Boot: 1}}, first...)...)
@@ -34,10 +34,10 @@ func newWishHost(record arbiter.Record, first ...Event) *wishHost {
 
 // newRunningHost makes a host that runs the VM unprotected, under generation 5 of the ownership
 // record.
-func newRunningHost() *wishHost { return newWishHost(arbiter.Record{Generation: 5, Speaker: "a"}) }
+func newRunningHost() *wishHost { return newWishHost(witness.Record{Generation: 5, Speaker: "a"}) }
 
 func newMarkedHost(speaker string, first ...Event) *wishHost {
-	return newWishHost(arbiter.Record{Generation: 6, Speaker: speaker, Ended: true, Reason: markedReason}, first...)
+	return newWishHost(witness.Record{Generation: 6, Speaker: speaker, Ended: true, Reason: markedReason}, first...)
 }
 
 func (h *wishHost) take(events ...Event) {
@@ -119,7 +119,7 @@ func TestWishMarksTheEnd(t *testing.T) {
 func TestWishAfterPowerCut(t *testing.T) {
 	restart := makeReboot(5)
 	restart.View.Wish.Orderly, restart.View.Wish.Changes = false, true
-	h := newWishHost(arbiter.Record{Generation: 5, Speaker: "a"}, restart)
+	h := newWishHost(witness.Record{Generation: 5, Speaker: "a"}, restart)
 	if !h.isMarked() || h.presses > 0 {
 		t.Errorf("%q after %d presses", h.record.Reason, h.presses)
 	}
@@ -238,7 +238,7 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	if h = newWishHost(h.record, stored); h.launches != 0 || !h.record.Ended {
 		t.Errorf("%d launches under the record %v", h.launches, h.record)
 	}
-	if h = newWishHost(arbiter.Record{Generation: h.record.Generation + 1, Speaker: "a"}, stored); h.launches != 1 {
+	if h = newWishHost(witness.Record{Generation: h.record.Generation + 1, Speaker: "a"}, stored); h.launches != 1 {
 		t.Error("an old wish keeps a VM off that was started since")
 	}
 }
@@ -267,7 +267,7 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 // TestChoiceOutlivesColod: only an open choice of this host, for the present record, overrules
 // outdated images.
 func TestChoiceOutlivesColod(t *testing.T) {
-	for name, record := range map[string]arbiter.Record{
+	for name, record := range map[string]witness.Record{
 		"end recorded":   {Generation: 6, Speaker: "b", Ended: true, Reason: "to start again after " + restart.Choice + "; stopped"},
 		"start recorded": {Generation: 7, Speaker: "a"},
 	} {

@@ -75,7 +75,7 @@ func (st *promotingState) yield(why string) bool {
 	m.idle.wait = waitFacts
 	m.mute()
 	swap := Swap{Op: m.out.newOp()}
-	swap.Prev, _ = m.owner.BeginSwap(swap.Op, arbiter.Record{Speaker: to.node, Reason: identity.StripMark(reason)})
+	swap.Prev, _ = m.owner.BeginSwap(swap.Op, witness.Record{Speaker: to.node, Reason: identity.StripMark(reason)})
 	swap.Next = m.owner.Stamp(identity.Write{Yield: offer})
 	m.out.emit(swap)
 	return true

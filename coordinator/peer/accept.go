@@ -20,9 +20,9 @@ import (
 const HandshakeTimeout = 10 * time.Second
 
 // Listen opens this host's addresses, but accepts no connection before Start. id is this host's
-// certificate. The roll calls and the fencing use witness.
-func (s *Set) Listen(id *certs.Identity, witness arbiter.Arbiter) (err error) {
-	s.id, s.witness = id, witness
+// certificate. The roll calls and the fencing use store.
+func (s *Set) Listen(id *certs.Identity, store witness.Arbiter) (err error) {
+	s.id, s.witness = id, store
 	if s.listener, err = Listen(s.listenAddrs(), s.log); err != nil {
 		return err
 	}

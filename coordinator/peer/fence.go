@@ -31,7 +31,7 @@ func (s *Set) listVMsOf(host string) []string {
 	return slices.Compact(all)
 }
 
-func (s *Set) readRecord(ctx context.Context, vm string) (arbiter.Record, error) {
+func (s *Set) readRecord(ctx context.Context, vm string) (witness.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Arbiter.Limit())
 	defer cancel()
 	return s.witness.Get(ctx, vm)

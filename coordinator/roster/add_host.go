@@ -39,8 +39,8 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 		}
 	}
 	// An empty exchange only merges the hosts' descriptions.
-	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
-	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
+	r.askHosts(ctx, r.peers.Names(), site.Exchange{})
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
 		if c.IsRemoved(name) {
 			return fmt.Errorf("host %s was removed from the site: run colod setup --undo there first", name)
 		}
@@ -53,9 +53,9 @@ func (r *Roster) addHost(ctx context.Context, name, by string) (*api.SiteAnswer,
 		return nil, err
 	}
 	// First each host records its file, so that the members find an entry of every VM to copy.
-	r.askAllHosts(ctx, settings.Exchange{Records: true})
-	joined := r.askAllHosts(ctx, settings.Exchange{Joins: true, Apply: true})
-	r.askAllHosts(ctx, settings.Exchange{Apply: true}) // each host now lists the new members
+	r.askAllHosts(ctx, site.Exchange{Records: true})
+	joined := r.askAllHosts(ctx, site.Exchange{Joins: true, Apply: true})
+	r.askAllHosts(ctx, site.Exchange{Apply: true}) // each host now lists the new members
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: joined}, nil
 }
 
@@ -76,7 +76,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		}
 	}
 	refused := map[string]error{}
-	join := func(h *settings.Host, c *settings.Change) error {
+	join := func(h *site.Host, c *site.Change) error {
 		clear(refused)
 		others := r.listOthers("")
 		for _, p := range h.Resolve(c.Description).Config.Pairs {
@@ -94,7 +94,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 		}
 		return nil
 	}
-	if len(primaries) > 0 && r.commitSite(ctx, settings.Edit{Do: join}) != nil {
+	if len(primaries) > 0 && r.commitSite(ctx, site.Edit{Do: join}) != nil {
 		return // the supervisor reports a witness that fails
 	}
 	var open []api.ConfigChange
@@ -106,25 +106,25 @@ func (r *Roster) joinVMs(ctx context.Context) {
 
 // mayBeTakenBack reports whether the command that has added a VM still waits for the VM's first
 // start. A member's entry would keep that command from undoing its work: see failsToStart.
-func (r *Roster) mayBeTakenBack(ctx context.Context, d settings.Description, record arbiter.Record) bool {
+func (r *Roster) mayBeTakenBack(ctx context.Context, d site.Description, record witness.Record) bool {
 	// A VM that was shut down, or has a secondary, has started. A VM from a file has no such
 	// command.
 	if record.Ended || record.Standby != "" || !d.IsWrittenBy(record.Speaker, record.Pair) {
 		return false
 	}
 	// Otherwise ask the primary's host. Held has no generation for a VM that has not started there.
-	return r.exchangeWith(ctx, []string{record.Speaker}, settings.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
+	return r.exchangeWith(ctx, []string{record.Speaker}, site.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
 }
 
 // joinVM makes this host's entry of one VM from the primary's entry, checks it, and writes it into
 // c. It returns the entry with the site's settings. others are this host's VMs.
-func (r *Roster) joinVM(h *settings.Host, c *settings.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {
+func (r *Roster) joinVM(h *site.Host, c *site.Change, name, primary string, others []*config.Pair) (*config.Pair, error) {
 	others = slices.DeleteFunc(slices.Clone(others), func(o *config.Pair) bool { return o.Name == name })
 	taken, _ := r.findTaken(name)
 	if taken == nil && r.Driver(name) != nil {
 		return nil, errors.New("this host still serves an earlier VM of that name")
 	}
-	entry, resolved, err := h.Join(c.Description, name, settings.Joiner{Self: r.Self(), Primary: primary, Taken: taken, Others: others})
+	entry, resolved, err := h.Join(c.Description, name, site.Joiner{Self: r.Self(), Primary: primary, Taken: taken, Others: others})
 	if err != nil {
 		return nil, err
 	}

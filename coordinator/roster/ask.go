@@ -18,7 +18,7 @@ import (
 // answers them.
 
 // sendExchange sends the site's description to another host, and returns that host's answer.
-func (r *Roster) sendExchange(ctx context.Context, host string, q settings.Exchange) (answer settings.Exchanged, err error) {
+func (r *Roster) sendExchange(ctx context.Context, host string, q site.Exchange) (answer site.Exchanged, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {
 		return answer, err
@@ -32,7 +32,7 @@ func (r *Roster) sendExchange(ctx context.Context, host string, q settings.Excha
 		return answer, err
 	}
 	defer resp.Body.Close()
-	dec := json.NewDecoder(io.LimitReader(resp.Body, settings.MaxSize))
+	dec := json.NewDecoder(io.LimitReader(resp.Body, site.MaxSize))
 	if resp.StatusCode != http.StatusOK {
 		refusal := api.Error{Error: resp.Status}
 		_ = dec.Decode(&refusal) // the status is enough

@@ -30,7 +30,7 @@ import (
 // trySite returns why this host could not run the VM q.Pair with the unconfirmed description q.Try.
 // If q.Pair is "", it checks the keys of the whole site. It puts its warnings into host, and also
 // the reason why the VM would need a new secondary.
-func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.SiteHost) (err error) {
+func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHost) (err error) {
 	h, own := r.site.Look()
 	if q.Pair == "" {
 		after := h.Resolve(q.Try)
@@ -70,7 +70,7 @@ func (r *Roster) trySite(ctx context.Context, q settings.Exchange, host *api.Sit
 
 // tryFile is trySite for a reload of this host's own file. The problems of a new entry are only
 // warnings, because that entry harms no running VM, and what it lacks may be supplied later.
-func (r *Roster) tryFile(ctx context.Context, before, after *settings.View) (warnings []string, err error) {
+func (r *Roster) tryFile(ctx context.Context, before, after *site.View) (warnings []string, err error) {
 	if warnings, err = splitProblems(preflight.CheckSite(before.Config, after.Config)); err != nil {
 		return nil, err
 	}
@@ -99,10 +99,10 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 		return fmt.Errorf("the VM keeps running, because it would not be started again: %w", err)
 	}
 	// An empty exchange only merges this host's description with those of the hosts that differ.
-	r.askHosts(ctx, r.peers.ListDiffering(r.site.Digest()), settings.Exchange{})
+	r.askHosts(ctx, r.peers.ListDiffering(r.site.Digest()), site.Exchange{})
 	// An empty edit merges it with the witness's description, and records this host's file there.
 	// If that fails, the newest settings are not known, so the restart is refused.
-	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
+	if err := r.commitSite(ctx, site.Edit{}); err != nil {
 		return err
 	}
 	h, own := r.site.Look()
@@ -179,7 +179,7 @@ func splitProblems(problems []preflight.Problem) (warnings []string, fault error
 // resolvePair returns the entry with which this host would run a VM now, and the entry for the VM's
 // next start. Both are nil if this host does not serve the VM. err says which settings do not fit
 // this host.
-func (r *Roster) resolvePair(h *settings.Host, d settings.Description, name string) (now, next *config.Pair, err error) {
+func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)
 	// A spare has no entry of its own. It derives one from the entry of the host g.Spec.Node.

@@ -30,7 +30,7 @@ import (
 // cleanRemoved carries out the removals that the description has for this host. It deletes a VM's
 // images if the removal asks for that, and otherwise only notes which images stay. It returns the
 // removals that have failed. The caller holds r.changing.
-func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *settings.View) (open []api.ConfigChange) {
+func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (open []api.ConfigChange) {
 	vms := r.listNeeds(h, d, v)
 	r.site.needs.Store(&vms)
 	if err := r.saveNeeds(); err != nil {
@@ -64,7 +64,7 @@ func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *setti
 			}
 		}
 		if err == nil {
-			err = r.commitSite(r.ctx, settings.Edit{Do: func(_ *settings.Host, c *settings.Change) error {
+			err = r.commitSite(r.ctx, site.Edit{Do: func(_ *site.Host, c *site.Change) error {
 				c.MarkCleaned(r.cfg.Node, name, removal)
 				return nil
 			}})
@@ -78,7 +78,7 @@ func (r *Roster) cleanRemoved(h *settings.Host, d settings.Description, v *setti
 
 // confirmRemoval fails unless the witness's description has this removal too. An old copy of the
 // description may still have the removal of an earlier VM with the same name.
-func (r *Roster) confirmRemoval(name string, removal settings.Removal) error {
+func (r *Roster) confirmRemoval(name string, removal site.Removal) error {
 	if err := r.catchUp(r.ctx); err != nil {
 		return fmt.Errorf("images are deleted only while the witness answers: %w", err)
 	}
@@ -99,7 +99,7 @@ func (r *Roster) saveNeeds() error {
 
 // listNeeds returns the files of all VMs that this host knows of: those that run, that are stopped,
 // that wait for a reload or for their next start, and removed ones whose images are still there.
-func (r *Roster) listNeeds(h *settings.Host, d settings.Description, v *settings.View) (vms []vmfiles.VM) {
+func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms []vmfiles.VM) {
 	pairs := slices.Concat(r.listServed(), r.listIdleConfigs(), h.ListEntries(d), slices.Collect(maps.Values(v.Next)))
 	files := []*config.Config{v.Config}
 	if edited, err := config.Load(r.cfg.File); err == nil {
@@ -148,7 +148,7 @@ func (r *Roster) listImages(p *config.Pair) cleaning {
 			c.kept[d.Path] = "the VM was deleted without --disks"
 		}
 	}
-	for _, item := range storage.ListInventory(guest.Disks(p, r.cfg.StateDir), r.cfg.Node) {
+	for _, item := range storage.ListInventory(machine.Disks(p, r.cfg.StateDir), r.cfg.Node) {
 		c.kept[item.Path] = item.Reason
 	}
 	return c
@@ -171,7 +171,7 @@ func (r *Roster) deleteImages(p *config.Pair, vms []vmfiles.VM) (c cleaning, err
 		return c, errors.New("the VM is still served here")
 	}
 	others := vmfiles.Find(r.cfg.StateDir, slices.DeleteFunc(slices.Clone(vms), func(vm vmfiles.VM) bool { return vm.Name == p.Name }), "")
-	l := guest.Disks(p, r.cfg.StateDir)
+	l := machine.Disks(p, r.cfg.StateDir)
 	c.kept = map[string]string{}
 	// A person has named the VM's disks and snapshots, but not the images that colod has kept.
 	for _, item := range storage.ListInventory(l, r.cfg.Node) {

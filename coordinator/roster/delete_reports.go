@@ -12,7 +12,7 @@ import (
 // deleteReports deletes the reports and the crash records of the VMs that were removed from the
 // site, because both hold what a VM has sent or shown. A VM's driver deletes them too, but a host
 // that was off during the deletion has no driver for the VM any more. The caller holds r.changing.
-func (r *Roster) deleteReports(d settings.Description) {
+func (r *Roster) deleteReports(d site.Description) {
 	removals := d.ListRemovals(r.cfg.Node)
 	// Each VM that this host has had has a directory here, and a new host has none.
 	dirs, _ := os.ReadDir(filepath.Join(r.cfg.StateDir, "reports"))

@@ -43,9 +43,9 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	record, err := r.readRecord(ctx, p.Name)
 	if err != nil {
-		return nil, &settings.ArbiterError{Err: err}
+		return nil, &site.ArbiterError{Err: err}
 	}
-	checkName := func(d settings.Description) error {
+	checkName := func(d site.Description) error {
 		if hosts := d.ListHosts(p.Name); len(hosts) > 0 && !r.isAbandoned(d, record, p.Name) {
 			return fmt.Errorf("host %s already has a VM %s: choose another name, or run colod delete %[2]s there", hosts[0], p.Name)
 		}
@@ -53,7 +53,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	text, err := config.EncodePair(p)
 	// An empty edit only catches up with the witness.
-	if err = cmp.Or(err, r.commitSite(ctx, settings.Edit{})); err != nil {
+	if err = cmp.Or(err, r.commitSite(ctx, site.Edit{})); err != nil {
 		return nil, err
 	}
 	h, _ := r.site.Look()
@@ -63,13 +63,13 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 		}
 	}
 	others := p.Peers(r.cfg.Node)
-	tried := r.askHosts(ctx, others, settings.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
+	tried := r.askHosts(ctx, others, site.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
 	if err := checkName(r.site.Description()); err != nil || q.Check {
 		return &api.SiteAnswer{Changed: []api.Setting{}, Hosts: tried}, err
 	}
 	err = cmp.Or(findRefusal(tried), findOccupied(p, tried))
 	if err == nil {
-		err = r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
+		err = r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
 			err := checkName(c.Description)
 			for _, host := range tried {
 				if host.Entry == "" {
@@ -88,14 +88,14 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	if err != nil {
 		return nil, err
 	}
-	applied := r.askHosts(r.ctx, others, settings.Exchange{Pair: p.Name, Apply: true})
+	applied := r.askHosts(r.ctx, others, site.Exchange{Pair: p.Name, Apply: true})
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: applied}, nil
 }
 
 // serveEntry writes this host's own entry of a new VM into the description, and applies it. The VM
 // then starts.
 func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*api.SiteAnswer, error) {
-	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
 		if c.HasOtherVM(r.cfg.Node, p) {
 			return fmt.Errorf("the site has got another VM %s meanwhile: choose another name", p.Name)
 		}
@@ -107,8 +107,8 @@ func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*ap
 	if err != nil {
 		return nil, err
 	}
-	own := r.answerAsHost(settings.Exchange{Pair: p.Name, Apply: true})
-	r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{})
+	own := r.answerAsHost(site.Exchange{Pair: p.Name, Apply: true})
+	r.askHosts(r.ctx, r.peers.Names(), site.Exchange{})
 	return &api.SiteAnswer{Revision: own.Revision, Changed: []api.Setting{}, Hosts: []api.SiteHost{own}}, nil
 }
 
@@ -119,14 +119,14 @@ func (r *Roster) listOthers(name string) []*config.Pair {
 
 // isAbandoned reports whether this host has given a VM's entry to other hosts, and has then failed
 // to add the VM itself. The ownership record must give no other host the right to run the VM.
-func (r *Roster) isAbandoned(d settings.Description, record arbiter.Record, name string) bool {
+func (r *Roster) isAbandoned(d site.Description, record witness.Record, name string) bool {
 	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Speaker == r.cfg.Node && record.Standby == ""
 	return isNobodys && r.Driver(name) == nil && d.IsOnlyGiven(r.cfg.Node, name)
 }
 
 // failsToStart reports whether a command on this host has added a VM that does not start, and that
 // no other host has had the right to run. The command may then take the VM's entries back.
-func (r *Roster) failsToStart(d settings.Description, record arbiter.Record, name string) bool {
+func (r *Roster) failsToStart(d site.Description, record witness.Record, name string) bool {
 	driver := r.Driver(name)
 	switch {
 	case !d.IsWrittenBy(r.cfg.Node, name):
@@ -162,13 +162,13 @@ func findOccupied(p *config.Pair, hosts []api.SiteHost) error {
 
 // tryEntry returns why this host could not run the new VM of q.New. It fills host with the entry
 // that this host would use, with the files that exist here already, and with the free space.
-func (r *Roster) tryEntry(ctx context.Context, q settings.Exchange, host *api.SiteHost) error {
+func (r *Roster) tryEntry(ctx context.Context, q site.Exchange, host *api.SiteHost) error {
 	p, err := config.CheckPair("the entry", []byte(q.New))
 	if err != nil {
 		return err
 	}
 	var asked []string
-	for _, path := range settings.ListFiles(p) {
+	for _, path := range site.ListFiles(p) {
 		asked = append(asked, *path)
 	}
 	h, _ := r.site.Look()
@@ -176,7 +176,7 @@ func (r *Roster) tryEntry(ctx context.Context, q settings.Exchange, host *api.Si
 		return err
 	}
 	host.Files = map[string]bool{}
-	for i, path := range settings.ListFiles(p) {
+	for i, path := range site.ListFiles(p) {
 		host.Files[asked[i]] = exists(*path)
 	}
 	if len(p.Disks) > 0 {

@@ -55,7 +55,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 	anyway := fmt.Sprintf("To start it anyway, perhaps without one of its disks: colod start %s --force", p.Name)
 	if r.site.IsLost() {
 		return fmt.Sprintf("host %s has lost the VM's settings (%s), and the key to the witness's copy. "+
-			"Turn on another host of the VM, and it starts automatically. %s", r.cfg.Node, settings.StateFile(r.cfg), anyway)
+			"Turn on another host of the VM, and it starts automatically. %s", r.cfg.Node, site.StateFile(r.cfg), anyway)
 	}
 	if asksWitness {
 		if r.awaitsApply(p) {
@@ -64,7 +64,7 @@ func (r *Roster) ExplainUnknownSettings(ctx context.Context, p *config.Pair, has
 		}
 		r.confirmed.Store(p.Name, true)
 	}
-	if settings.LacksAddedDisk(r.site.Description(), p) {
+	if site.LacksAddedDisk(r.site.Description(), p) {
 		return "its entry on this host lacks a disk that was added; see colod site. " + anyway
 	}
 	return ""
@@ -83,5 +83,5 @@ func (r *Roster) awaitsApply(p *config.Pair) bool {
 	}
 	entry := *now
 	keepSizes(&entry, r.cfg.StateDir)
-	return settings.ExplainNewSecondary(p, &entry) != ""
+	return site.ExplainNewSecondary(p, &entry) != ""
 }

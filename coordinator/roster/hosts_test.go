@@ -14,9 +14,9 @@ import (
 	"colod/internal/test/must"
 )
 
-func commit(t *testing.T, r *Roster, do func(h *settings.Host, c *settings.Change) error) {
+func commit(t *testing.T, r *Roster, do func(h *site.Host, c *site.Change) error) {
 	t.Helper()
-	must.OK(t, r.commitSite(t.Context(), settings.Edit{Do: do}))
+	must.OK(t, r.commitSite(t.Context(), site.Edit{Do: do}))
 }
 
 // describeOther returns the entry of a VM h on the hosts of g, with this image.
@@ -32,7 +32,7 @@ func describeOther(t *testing.T, r *Roster, image string) *config.Pair {
 func TestNewVMReplacesNoOtherEntry(t *testing.T) {
 	r, s := openHost(t)
 	p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
-	commit(t, r, func(h *settings.Host, c *settings.Change) error { return h.Serve(c, p, nil) })
+	commit(t, r, func(h *site.Host, c *site.Change) error { return h.Serve(c, p, nil) })
 	namesake := describeOther(t, r, filepath.Join(s.Dir, "h-2.raw"))
 	if _, err := r.serveEntry(t.Context(), namesake, "root"); err == nil || !strings.Contains(err.Error(), "another VM h") {
 		t.Errorf("a second VM of the name: %v", err)
@@ -41,7 +41,7 @@ func TestNewVMReplacesNoOtherEntry(t *testing.T) {
 
 func TestOnlyAVMThatFailsToStartIsTakenBack(t *testing.T) {
 	r, _ := openPrimary(t)
-	c := settings.BeginChange(nil, settings.Entry{Node: "a", Revision: 1})
+	c := site.BeginChange(nil, site.Entry{Node: "a", Revision: 1})
 	h, _ := r.site.Look()
 	p := r.cfg.Pairs[0]
 	p.CDROMs = nil
@@ -52,21 +52,21 @@ func TestOnlyAVMThatFailsToStartIsTakenBack(t *testing.T) {
 	}
 	d := r.takeOut("g")
 	defer r.insert(d)
-	if r.failsToStart(c.Description, record, "g") || !r.failsToStart(c.Description, arbiter.Record{}, "g") {
+	if r.failsToStart(c.Description, record, "g") || !r.failsToStart(c.Description, witness.Record{}, "g") {
 		t.Error("without a driver, only a VM that has never had a record is taken back")
 	}
 }
 
 func TestMemberJoinsOverNoFile(t *testing.T) {
-	hasBridge, checkBridge := settings.HasBridge, preflight.CheckBridge
-	settings.HasBridge, preflight.CheckBridge = func(string) bool { return true }, func(string) error { return nil }
-	defer func() { settings.HasBridge, preflight.CheckBridge = hasBridge, checkBridge }()
+	hasBridge, checkBridge := site.HasBridge, preflight.CheckBridge
+	site.HasBridge, preflight.CheckBridge = func(string) bool { return true }, func(string) error { return nil }
+	defer func() { site.HasBridge, preflight.CheckBridge = hasBridge, checkBridge }()
 	r, s := openHost(t)
 	image := filepath.Join(s.Dir, "h.raw")
 	must.OK(t, os.WriteFile(image, []byte("all that is left of a VM"), 0o600))
-	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "h", Generation: 1, Speaker: "b"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "h", Generation: 1, Speaker: "b"})
 	must.OK(t, err)
-	commit(t, r, func(_ *settings.Host, c *settings.Change) error {
+	commit(t, r, func(_ *site.Host, c *site.Change) error {
 		c.AddHost("a")
 		return c.Give("b", describeOther(t, r, image))
 	})
@@ -81,18 +81,18 @@ func TestMemberJoinsOverNoFile(t *testing.T) {
 
 // Host a has only the bridge brown, and the spare.bridge of b is brtheirs.
 func TestMemberPutsNoVMOnAForeignNetwork(t *testing.T) {
-	hasBridge := settings.HasBridge
-	settings.HasBridge = func(name string) bool { return name == "brown" }
-	defer func() { settings.HasBridge = hasBridge }()
+	hasBridge := site.HasBridge
+	site.HasBridge = func(name string) bool { return name == "brown" }
+	defer func() { site.HasBridge = hasBridge }()
 	r, s := openHost(t)
 	h, _ := r.site.Look()
 	h.File.Spare.Bridge = "brown"
 	for bridge, want := range map[string]string{"brtheirs": "brown", "brdmz": "", "brown": ""} {
 		p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
 		must.OK(t, p.SetValue("network.bridge", bridge))
-		c := settings.BeginChange(settings.Description{"bridge/b/": {Value: "brtheirs"}}, settings.Entry{Node: "b", Revision: 1})
+		c := site.BeginChange(site.Description{"bridge/b/": {Value: "brtheirs"}}, site.Entry{Node: "b", Revision: 1})
 		must.OK(t, c.Give("b", p))
-		entry, _, err := h.Join(c.Description, "h", settings.Joiner{Self: p.NodeOf("a"), Primary: "b"})
+		entry, _, err := h.Join(c.Description, "h", site.Joiner{Self: p.NodeOf("a"), Primary: "b"})
 		if (err != nil) != (want == "") || err == nil && entry.Network.Bridge != want {
 			t.Errorf("%s: %v, %+v", bridge, err, entry)
 		}
@@ -105,7 +105,7 @@ func TestServedVMIsNotLeftOutSilently(t *testing.T) {
 	h, own := r.site.Look()
 	p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
 	must.OK(t, p.SetValue("network.bridge", "brmissing"))
-	c := settings.BeginChange(own.Description, settings.Entry{Node: "a", Revision: 1})
+	c := site.BeginChange(own.Description, site.Entry{Node: "a", Revision: 1})
 	must.OK(t, h.Serve(c, p, nil))
 	if h.Resolve(c.Description).Problems["h"] == nil {
 		t.Error("the host does not say why it lacks the VM")

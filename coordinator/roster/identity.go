@@ -17,7 +17,7 @@ func (r *Roster) VMIdentity(name string) *vmid.VMIdentity { return r.site.Identi
 
 // renewDeleted gives a new identity to a VM that is about to be started under the name of a deleted
 // VM, because colod cannot know whether the images still hold the deleted VM's data.
-func (r *Roster) renewDeleted(ctx context.Context, c *settings.Change, name string) {
+func (r *Roster) renewDeleted(ctx context.Context, c *site.Change, name string) {
 	if record, err := r.readRecord(ctx, name); err == nil && pair.IsDeleted(record) {
 		c.RenewIdentity(name)
 	}
@@ -26,12 +26,12 @@ func (r *Roster) renewDeleted(ctx context.Context, c *settings.Change, name stri
 // inheritIdentity gives a restored VM the ID of the VM from which the backup was made. That changes
 // no setting, so no host has to try the change.
 func (r *Roster) inheritIdentity(ctx context.Context, q *api.SiteChange, by string) (*api.SiteAnswer, error) {
-	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error {
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error {
 		return c.InheritIdentity(q.Pair, q.RestoredID)
 	}})
 	if err != nil {
 		return nil, err
 	}
-	hosts := r.askAllHosts(ctx, settings.Exchange{})
+	hosts := r.askAllHosts(ctx, site.Exchange{})
 	return &api.SiteAnswer{Revision: hosts[0].Revision, Changed: []api.Setting{}, Hosts: hosts}, nil
 }

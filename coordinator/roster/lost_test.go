@@ -22,17 +22,17 @@ func cleanOnce(r *Roster) {
 // the description is from before it had carried out the first removal.
 func TestOldRemovalDeletesNothing(t *testing.T) {
 	r, s := openHost(t)
-	change := func(do func(*settings.Change) error) {
-		must.OK(t, r.commitSite(t.Context(), settings.Edit{Do: func(_ *settings.Host, c *settings.Change) error { return do(c) }}))
+	change := func(do func(*site.Change) error) {
+		must.OK(t, r.commitSite(t.Context(), site.Edit{Do: func(_ *site.Host, c *site.Change) error { return do(c) }}))
 	}
-	change(func(c *settings.Change) error { return c.Remove("g", true, nil) })
-	old, err := os.ReadFile(settings.StateFile(r.cfg))
+	change(func(c *site.Change) error { return c.Remove("g", true, nil) })
+	old, err := os.ReadFile(site.StateFile(r.cfg))
 	must.OK(t, err)
-	change(func(c *settings.Change) error { c.LiftRemoval("a", "g"); return nil })
-	_, err = r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: true, Reason: "deleted by an operator"})
+	change(func(c *site.Change) error { c.LiftRemoval("a", "g"); return nil })
+	_, err = r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: true, Reason: "deleted by an operator"})
 	must.OK(t, err)
 
-	must.OK(t, os.WriteFile(settings.StateFile(r.cfg), old, 0o600))
+	must.OK(t, os.WriteFile(site.StateFile(r.cfg), old, 0o600))
 	again := openLone(t, s)
 	again.arb = r.arb
 	if cleanOnce(again); !exists(filepath.Join(s.Dir, "a", "g.raw")) {
@@ -51,14 +51,14 @@ func TestLostListOfNeededFilesIsNoPermission(t *testing.T) {
 
 func TestStartWaitsForTheWitnessDescription(t *testing.T) {
 	r, s := openHost(t)
-	old, err := os.ReadFile(settings.StateFile(r.cfg))
+	old, err := os.ReadFile(site.StateFile(r.cfg))
 	must.OK(t, err)
-	must.OK(t, r.commitSite(t.Context(), settings.Edit{Do: func(h *settings.Host, c *settings.Change) error {
+	must.OK(t, r.commitSite(t.Context(), site.Edit{Do: func(h *site.Host, c *site.Change) error {
 		_, err := h.Apply(c, &api.SiteChange{Pair: "g", Set: map[string]string{"memory": "128M"}}, true)
 		c.StartPending("g")
 		return err
 	}}))
-	must.OK(t, os.WriteFile(settings.StateFile(r.cfg), old, 0o600))
+	must.OK(t, os.WriteFile(site.StateFile(r.cfg), old, 0o600))
 	again := openLone(t, s)
 	again.arb = r.arb
 	if again.ExplainUnknownSettings(t.Context(), &again.cfg.Pairs[0], false) == "" {

@@ -24,13 +24,13 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	if !hasCopy && (!shared || !peerIsProtected) {
 		return ""
 	}
-	return settings.ExplainNewSecondary(old, next)
+	return site.ExplainNewSecondary(old, next)
 }
 
 // checkLoss is explainLoss for a change of the site's settings. It also refuses the change if any
 // host would replace its driver at a moment when that disturbs the VM: see checkUndisturbed.
 func (r *Roster) checkLoss(old, next *config.Pair) (string, error) {
-	if settings.ExplainNewSecondary(old, next) == "" {
+	if site.ExplainNewSecondary(old, next) == "" {
 		return "", nil
 	}
 	return r.explainLoss(old, next, true), r.checkUndisturbed(old.Name)

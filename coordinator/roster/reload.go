@@ -25,7 +25,7 @@ import (
 // settings laid over it. Reload reads the file again. Apply adds, changes and removes drivers.
 //
 // A running driver takes most changes of its entry. For the other changes (see
-// settings.ExplainNewSecondary), the VM gets a new driver, which adopts the running QEMU as after a
+// site.ExplainNewSecondary), the VM gets a new driver, which adopts the running QEMU as after a
 // restart of colod. The new driver has a boot number of its own, from which the other hosts learn
 // that the old driver's session has ended. No other VM is affected.
 //
@@ -49,8 +49,8 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 		return answer, err
 	}
 	// An empty exchange only merges the hosts' descriptions.
-	r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{})
-	edit := settings.Edit{By: by, File: file, Share: true}
+	r.askHosts(r.ctx, r.peers.Names(), site.Exchange{})
+	edit := site.Edit{By: by, File: file, Share: true}
 	touched, warnings, err := r.tryReload(edit)
 	shared := len(touched) > 0
 	if answer.Warnings = warnings; err != nil {
@@ -79,7 +79,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	for i, p := range after.Config.Pairs {
 		losses[p.Name] = r.explainLoss(findPair(r.applied.Load().Pairs, p.Name), &after.Config.Pairs[i], slices.Contains(touched, p.Name))
 	}
-	others.Go(func() { r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{Apply: shared}) })
+	others.Go(func() { r.askHosts(r.ctx, r.peers.Names(), site.Exchange{Apply: shared}) })
 	r.forgetFailures(file)
 	answer.Changes = append(answer.Changes, r.applyLocked(SettleWait)...)
 	for i, c := range answer.Changes {
@@ -99,7 +99,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 
 // tryReload refuses a file that does not fit the site's settings, or that has an edit which colod
 // set would refuse. It returns the VMs that the file changes on other hosts too.
-func (r *Roster) tryReload(edit settings.Edit) (touched []string, warnings []string, err error) {
+func (r *Roster) tryReload(edit site.Edit) (touched []string, warnings []string, err error) {
 	h, own := r.site.Look()
 	before, _ := r.resolve(h, own.Description)
 	h, draft, err := r.site.Draft(edit, own.Description, 0)
@@ -116,7 +116,7 @@ func (r *Roster) tryReload(edit settings.Edit) (touched []string, warnings []str
 	for _, name := range touched {
 		var hosts []api.SiteHost
 		if err = h.CheckResult(draft, name); err == nil {
-			hosts = r.askHosts(r.ctx, r.peers.Names(), settings.Exchange{Pair: name, Try: draft.Description})
+			hosts = r.askHosts(r.ctx, r.peers.Names(), site.Exchange{Pair: name, Try: draft.Description})
 			err = findRefusal(hosts)
 		}
 		if err != nil {
@@ -200,7 +200,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 
 // reloadNode applies the host's own keys, those outside the section "pairs", as far as a running
 // daemon can.
-func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
+func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
 	appliedKeys := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
 		return key != "notify" && key != "backup" && key != "accept" && key != "copy_rate"
@@ -212,7 +212,7 @@ func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	next.Accept, next.CopyRate = file.Accept, file.CopyRate
 	// Follow gives the witness's address that the host really uses. An edit that leads to the same
 	// address needs no restart.
-	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(settings.FollowWitness(&next).Arbiter, settings.FollowWitness(file).Arbiter) {
+	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(site.FollowWitness(&next).Arbiter, site.FollowWitness(file).Arbiter) {
 		next.Arbiter = file.Arbiter // the file has caught up with the witness's address
 	}
 	r.applied.Store(&next)
@@ -220,7 +220,7 @@ func (r *Roster) reloadNode(v *settings.View) (changes []api.ConfigChange) {
 	if err != nil {
 		v.Problems[""] = err
 	}
-	if slices.Contains(appliedKeys, "notify") || slices.ContainsFunc(written, settings.TakesContent) {
+	if slices.Contains(appliedKeys, "notify") || slices.ContainsFunc(written, site.TakesContent) {
 		r.daemon.RestartNotify()
 	}
 	r.onListen(next.API.Listen)
@@ -270,7 +270,7 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 }
 
 // reloadTaken applies the site's settings to the VMs that this host serves as a spare.
-func (r *Roster) reloadTaken(h *settings.Host, d settings.Description, v *settings.View) (changes []api.ConfigChange) {
+func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
 	for _, name := range r.PairNames() {
 		old, g := r.findTaken(name)
 		// A removed VM has lost its settings, but needs no new driver for that.
@@ -334,7 +334,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 	}
 	if d != nil {
 		var err error
-		keepsCopy := settings.ExplainNewSecondary(d.Config(), p) == ""
+		keepsCopy := site.ExplainNewSecondary(d.Config(), p) == ""
 		if keepsCopy {
 			err = r.reconfigure(d, p)
 		} else {
@@ -377,7 +377,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
-	if d := r.Driver(p.Name); d != nil && settings.ExplainNewSecondary(old, p) == "" {
+	if d := r.Driver(p.Name); d != nil && site.ExplainNewSecondary(old, p) == "" {
 		return r.reconfigure(d, p)
 	}
 	if err := r.checkUndisturbed(p.Name); err != nil {

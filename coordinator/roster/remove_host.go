@@ -37,10 +37,10 @@ func (r *Roster) readmitHost(ctx context.Context, q *api.SiteChange, by string) 
 	if !r.IsRemoved(q.AddHost) { // then setup needs no witness
 		return answer, nil
 	}
-	if err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) error { return c.Readmit(q.AddHost, q.HostAddress) }}); err != nil {
+	if err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) error { return c.Readmit(q.AddHost, q.HostAddress) }}); err != nil {
 		return nil, err
 	}
-	answer.Hosts = r.askAllHosts(ctx, settings.Exchange{Apply: true})
+	answer.Hosts = r.askAllHosts(ctx, site.Exchange{Apply: true})
 	return answer, nil
 }
 
@@ -55,7 +55,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		return nil, fmt.Errorf("host %s answers, so its VMs can be moved: --force is only for a lost host", name)
 	}
 	holders := r.listHolders(ctx)
-	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
+	if err := r.commitSite(ctx, site.Edit{}); err != nil {
 		return nil, err
 	}
 	isRegistered := slices.ContainsFunc(r.daemon.Cluster(ctx).Nodes, func(n api.ClusterNode) bool { return n.Name == name })
@@ -63,7 +63,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		return answer, nil
 	}
 	var obstacles []api.ConfigChange
-	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(_ *settings.Host, c *settings.Change) (err error) {
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(_ *site.Host, c *site.Change) (err error) {
 		obstacles, err = r.listObstacles(ctx, c.Description, name, holders)
 		if err != nil || q.Check || len(obstacles) > 0 && !q.Force {
 			return err
@@ -71,7 +71,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		// This comes first, because a replacement of the authorities may be waiting for that host.
 		if board := r.registry; board != nil && !isUp && !c.IsRemoved(name) {
 			if err := board.NoteLostHost(ctx, name); err != nil {
-				return &settings.ArbiterError{Err: err}
+				return &site.ArbiterError{Err: err}
 			}
 		}
 		c.RemoveHost(name)
@@ -84,7 +84,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		answer.Hosts = append(answer.Hosts, api.SiteHost{Node: name, Open: obstacles})
 		return answer, nil
 	}
-	done := settings.Exchange{Apply: true, Removed: name}
+	done := site.Exchange{Apply: true, Removed: name}
 	// Ask the other hosts first, because this host ends links when it applies the removal.
 	answer.Hosts = r.askHosts(r.ctx, r.peers.Names(), done)
 	answer.Hosts, answer.Revision = append(answer.Hosts, r.answerAsHost(done)), r.site.Description().Revision()
@@ -101,7 +101,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 // listHolders returns the result of listHeld for each host that has answered, this host included.
 func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 	holders := map[string]map[string]uint64{r.cfg.Node: r.listHeld()}
-	for _, answer := range r.exchangeWith(ctx, r.peers.Names(), settings.Exchange{ListsHeld: true}) {
+	for _, answer := range r.exchangeWith(ctx, r.peers.Names(), site.Exchange{ListsHeld: true}) {
 		if answer.Host.Unreached == "" {
 			holders[answer.Host.Node] = answer.Held
 		}
@@ -125,14 +125,14 @@ func (r *Roster) listHeld() map[string]uint64 {
 }
 
 // listObstacles returns the VMs that depend on a host.
-func (r *Roster) listObstacles(ctx context.Context, d settings.Description, host string, holders map[string]map[string]uint64) (all []api.ConfigChange, err error) {
+func (r *Roster) listObstacles(ctx context.Context, d site.Description, host string, holders map[string]map[string]uint64) (all []api.ConfigChange, err error) {
 	if d.IsRemoved(host) {
 		return nil, nil
 	}
 	for _, name := range d.ListPairs() {
 		record, err := r.readRecord(ctx, name)
 		if err != nil {
-			return nil, &settings.ArbiterError{Err: err}
+			return nil, &site.ArbiterError{Err: err}
 		}
 		if kind, why := judgeDependence(d, record, name, host, holders); why != "" {
 			all = append(all, api.ConfigChange{Pair: name, Kind: kind, Reason: why})
@@ -143,7 +143,7 @@ func (r *Roster) listObstacles(ctx context.Context, d settings.Description, host
 
 // judgeDependence says why a VM depends on a host, or returns "". kind is api.ConfigPending or
 // api.ConfigConflict: see removeHost. holders is the result of listHolders.
-func judgeDependence(d settings.Description, record arbiter.Record, name, host string, holders map[string]map[string]uint64) (kind, why string) {
+func judgeDependence(d site.Description, record witness.Record, name, host string, holders map[string]map[string]uint64) (kind, why string) {
 	hosts := d.ListHosts(name)
 	// Another host's disks count only if that host has judged them by the present ownership record.
 	isHeldElsewhere := false

@@ -16,24 +16,24 @@ import (
 func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 	r, _ := openHost(t)
 	alone := r.site.Description()
-	commit(t, r, func(_ *settings.Host, c *settings.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
+	commit(t, r, func(_ *site.Host, c *site.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
 	type holders = map[string]map[string]uint64
-	ended := arbiter.Record{Generation: 5, Speaker: "b", Ended: true}
-	solo := arbiter.Record{Generation: 5, Speaker: "b"}
+	ended := witness.Record{Generation: 5, Speaker: "b", Ended: true}
+	solo := witness.Record{Generation: 5, Speaker: "b"}
 	for name, c := range map[string]struct {
-		record  arbiter.Record
+		record  witness.Record
 		holders holders
 		want    string // "" if the VM does not depend on a
 	}{
-		"it runs elsewhere":         {arbiter.Record{Generation: 5, Speaker: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
+		"it runs elsewhere":         {witness.Record{Generation: 5, Speaker: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
 		"b lists no VMs":            {solo, holders{"b": nil}, "last disks"},
 		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
 		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
-		"primary":                   {arbiter.Record{Generation: 5, Speaker: "a", Standby: "b"}, nil, "its primary"},
-		"secondary":                 {arbiter.Record{Generation: 5, Speaker: "b", Standby: "a"}, nil, "its secondary"},
-		"never run":                 {arbiter.Record{}, nil, "has never run"},
-		"deleted":                   {arbiter.Record{Generation: 5, Speaker: "a", Ended: true, Reason: "deleted by an operator"}, nil, ""},
-		"ran last there":            {arbiter.Record{Generation: 5, Speaker: "a", Ended: true}, holders{"b": {"g": 5}}, "ran last"},
+		"primary":                   {witness.Record{Generation: 5, Speaker: "a", Standby: "b"}, nil, "its primary"},
+		"secondary":                 {witness.Record{Generation: 5, Speaker: "b", Standby: "a"}, nil, "its secondary"},
+		"never run":                 {witness.Record{}, nil, "has never run"},
+		"deleted":                   {witness.Record{Generation: 5, Speaker: "a", Ended: true, Reason: "deleted by an operator"}, nil, ""},
+		"ran last there":            {witness.Record{Generation: 5, Speaker: "a", Ended: true}, holders{"b": {"g": 5}}, "ran last"},
 		"both have its disks":       {ended, holders{"a": {"g": 5}, "b": {"g": 5}}, ""},
 		"only a has them":           {ended, holders{"a": {"g": 5}, "b": {}}, "present disks"},
 		"a is lost, b has none":     {ended, holders{"b": {}}, "present disks"},
@@ -45,19 +45,19 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, why, c.want)
 		}
 	}
-	for _, record := range []arbiter.Record{solo, ended} {
+	for _, record := range []witness.Record{solo, ended} {
 		if _, why := judgeDependence(r.site.Description(), record, "g", "c", holders{"a": {}, "c": {}}); why == "" {
 			t.Errorf("a former spare goes, although the VM's last host is lost: %v", record)
 		}
 	}
-	if _, why := judgeDependence(alone, arbiter.Record{Generation: 5, Speaker: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
+	if _, why := judgeDependence(alone, witness.Record{Generation: 5, Speaker: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
 		t.Error("the only entry goes with its host")
 	}
 }
 
 func TestObstacleKeepsAHost(t *testing.T) {
 	r, _ := openHost(t)
-	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "b"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "b"})
 	must.OK(t, err)
 	answer, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b"}, "root")
 	if err != nil || r.IsRemoved("b") || len(answer.Hosts[0].Open) != 1 {
@@ -82,7 +82,7 @@ func TestLostHostIsNotedFirst(t *testing.T) {
 // The host has made its drivers before it has learned of its removal.
 func TestRemovedHostStartsNoVM(t *testing.T) {
 	r, _ := openHost(t)
-	commit(t, r, func(_ *settings.Host, c *settings.Change) error { c.RemoveHost("a"); return nil })
+	commit(t, r, func(_ *site.Host, c *site.Change) error { c.RemoveHost("a"); return nil })
 	if r.ExplainUnknownSettings(t.Context(), &r.cfg.Pairs[0], false) == "" {
 		t.Error("the driver that it has made at its start may start the VM")
 	}

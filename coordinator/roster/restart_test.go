@@ -87,17 +87,17 @@ func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 		must.OK(t, os.WriteFile(filepath.Join(s.Dir, "a", name), []byte(strings.Repeat("data", 1<<18)), 0o600))
 	}
 	r := openLone(t, s)
-	witness, err := arbiter.OpenFile(t.TempDir())
+	file, err := witness.OpenFile(t.TempDir())
 	must.OK(t, err)
-	r.arb = witness
-	must.OK(t, r.commitSite(t.Context(), settings.Edit{}))
+	r.arb = file
+	must.OK(t, r.commitSite(t.Context(), site.Edit{}))
 	return r, s
 }
 
 // openPrimary is openHost with a driver that runs a fake QEMU, unprotected.
 func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 	r, s := openHost(t)
-	_, err := r.arb.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "a"})
 	must.OK(t, err)
 	d, err := driver.New(makeDriverOptions(t, r, s))
 	must.OK(t, err)
@@ -134,7 +134,7 @@ func TestNoRestartOfAVMThatWouldStayOff(t *testing.T) {
 // changeAndStart changes the site as if the VM were started afterwards, and returns its entry.
 func changeAndStart(t *testing.T, r *Roster, q api.SiteChange) *config.Pair {
 	q.Pair = "g"
-	must.OK(t, r.commitSite(t.Context(), settings.Edit{By: "root", Do: func(h *settings.Host, c *settings.Change) error {
+	must.OK(t, r.commitSite(t.Context(), site.Edit{By: "root", Do: func(h *site.Host, c *site.Change) error {
 		_, err := h.Apply(c, &q, true)
 		c.StartPending("g")
 		return err

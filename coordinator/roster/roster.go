@@ -1,6 +1,6 @@
 // Package roster decides which VMs this host serves, and with which settings. It owns their
 // drivers, the configuration that is applied, and this host's copy of the site's description (see
-// package settings). A driver (package driver) runs one VM on this host. An entry (config.Pair) is
+// package site). A driver (package driver) runs one VM on this host. An entry (config.Pair) is
 // the configuration of one VM.
 //
 // A VM's entry comes from the host's file (colod.yaml), from the site's description, or from a
@@ -53,8 +53,8 @@ type Daemon interface {
 
 // Witness holds the VMs' ownership records and the site's description.
 type Witness interface {
-	arbiter.Arbiter
-	arbiter.SiteKeeper
+	witness.Arbiter
+	witness.SiteKeeper
 }
 
 // Roster holds the VMs of one host. It is safe for use by many goroutines.

@@ -23,7 +23,7 @@ import (
 // other hosts. It also carries out the commands that change the description: see ChangeSite, and "A
 // change" in docs/dev/site.md.
 //
-// The description is the data that all hosts of the site share (package settings). Its settings
+// The description is the data that all hosts of the site share (package site). Its settings
 // override each host's file. In an "exchange", two hosts merge their descriptions, and the receiver
 // may be asked to try or to apply a change. A "draft" is a description with a change that the
 // witness has not confirmed. A change is "open" on a host that has not applied it.
@@ -34,7 +34,7 @@ import (
 
 // siteCopy is this host's copy of the site's description, and the results of applying it.
 type siteCopy struct {
-	*settings.Keeper
+	*site.Keeper
 	wake    chan struct{}
 	outcome atomic.Pointer[siteOutcome]
 	needs   atomic.Pointer[[]vmfiles.VM] // see saveNeeds
@@ -58,7 +58,7 @@ var siteEvery = 10 * time.Second
 
 // openSite reads the stored description, and returns the configuration with which this host starts.
 func (r *Roster) openSite(file *config.Config) *config.Config {
-	keeper, err := settings.Open(file)
+	keeper, err := site.Open(file)
 	if err != nil {
 		r.log.Error().Err(err).Msg("no VM starts here until colod has the site's settings from the witness or another host")
 	}
@@ -76,7 +76,7 @@ func (r *Roster) resolveAtStart() *config.Config {
 	// Leave out the entries from the description that this host has not served yet. It may run such
 	// a VM as a spare, with other devices. Apply adds these entries later.
 	v.Config.Pairs = slices.DeleteFunc(v.Config.Pairs, func(p config.Pair) bool {
-		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != settings.FromSite
+		return slices.Contains(v.Inherited, p.Name) && h.Sources[p.Name] != site.FromSite
 	})
 	r.site.outcome.Store(&siteOutcome{pending: v.Pending, undone: own.Description.ListUndone()})
 	return v.Config
@@ -96,14 +96,14 @@ func (r *Roster) keepSite() {
 	t := time.NewTicker(siteEvery)
 	defer t.Stop()
 	for last := ""; ; {
-		r.askHosts(r.ctx, r.peers.ListDiffering(r.site.Digest()), settings.Exchange{})
-		err := r.commitSite(r.ctx, settings.Edit{})
+		r.askHosts(r.ctx, r.peers.ListDiffering(r.site.Digest()), site.Exchange{})
+		err := r.commitSite(r.ctx, site.Edit{})
 		if r.ctx.Err() != nil {
 			return
 		}
 		// Log each new error once. The supervisor reports a witness that fails.
 		isNew := err != nil && err.Error() != last
-		if isNew && !errors.As(err, new(*settings.ArbiterError)) {
+		if isNew && !errors.As(err, new(*site.ArbiterError)) {
 			last = err.Error()
 			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
@@ -126,9 +126,9 @@ func (r *Roster) keepSite() {
 	}
 }
 
-// commitSite carries out an edit through the witness: see settings.Keeper.Commit. An empty edit
+// commitSite carries out an edit through the witness: see site.Keeper.Commit. An empty edit
 // only catches up with the witness, and records this host's file.
-func (r *Roster) commitSite(ctx context.Context, e settings.Edit) error {
+func (r *Roster) commitSite(ctx context.Context, e site.Edit) error {
 	return r.site.Commit(ctx, r.arb, r.cfg.Arbiter.Limit(), e)
 }
 
@@ -138,7 +138,7 @@ const exchangeWait = 40 * time.Second
 
 // askHosts sends q and this host's description to the named hosts, all at once, and merges their
 // descriptions into this host's copy. It returns their answers in the order of names.
-func (r *Roster) askHosts(ctx context.Context, names []string, q settings.Exchange) []api.SiteHost {
+func (r *Roster) askHosts(ctx context.Context, names []string, q site.Exchange) []api.SiteHost {
 	hosts := make([]api.SiteHost, len(names))
 	for i, answer := range r.exchangeWith(ctx, names, q) {
 		hosts[i] = answer.Host
@@ -147,7 +147,7 @@ func (r *Roster) askHosts(ctx context.Context, names []string, q settings.Exchan
 }
 
 // exchangeWith is askHosts, but returns the complete answers.
-func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Exchange) []settings.Exchanged {
+func (r *Roster) exchangeWith(ctx context.Context, names []string, q site.Exchange) []site.Exchanged {
 	limit := r.cfg.Arbiter.Limit()
 	if q.Apply || q.Try != nil || q.New != "" {
 		limit = exchangeWait
@@ -155,11 +155,11 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Ex
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_, q.Shared = r.site.Look()
-	answers := make([]settings.Exchanged, len(names))
+	answers := make([]site.Exchanged, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			var answer settings.Exchanged
+			var answer site.Exchanged
 			var err error
 			if !r.peers.Connected(name) {
 				err = errors.New("it is not connected")
@@ -167,7 +167,7 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Ex
 				r.site.Learn(answer.Shared)
 			}
 			if answers[i] = answer; err != nil {
-				answers[i] = settings.Exchanged{Host: api.SiteHost{Unreached: err.Error()}}
+				answers[i] = site.Exchanged{Host: api.SiteHost{Unreached: err.Error()}}
 			}
 			answers[i].Host.Node = name
 		})
@@ -177,7 +177,7 @@ func (r *Roster) exchangeWith(ctx context.Context, names []string, q settings.Ex
 }
 
 // ExchangeSite answers the request that askHosts of another host has sent.
-func (r *Roster) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
+func (r *Roster) ExchangeSite(q site.Exchange) (site.Exchanged, error) {
 	before := r.site.Digest()
 	r.site.Learn(q.Shared)
 	if q.Starts != "" {
@@ -188,7 +188,7 @@ func (r *Roster) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
 	if r.site.Digest() != before {
 		r.Wake()
 	}
-	answer := settings.Exchanged{Shared: own, Host: host}
+	answer := site.Exchanged{Shared: own, Host: host}
 	if q.ListsHeld {
 		answer.Held = r.listHeld()
 	}
@@ -197,7 +197,7 @@ func (r *Roster) ExchangeSite(q settings.Exchange) (settings.Exchanged, error) {
 
 // answerAsHost does what an exchange asks for. It returns the result of a trial, or else this
 // host's revision and the changes that it has not applied.
-func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
+func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 	host := api.SiteHost{Node: r.cfg.Node}
 	if q.Try != nil || q.New != "" {
 		try := r.trySite
@@ -211,7 +211,7 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 	}
 	// The sender wants this host's file recorded in the description first. An empty edit does that.
 	if q.Records {
-		_ = r.commitSite(r.ctx, settings.Edit{}) // keepSite retries after an error
+		_ = r.commitSite(r.ctx, site.Edit{}) // keepSite retries after an error
 	}
 	if q.Joins {
 		r.joinVMs(r.ctx)
@@ -241,7 +241,7 @@ func (r *Roster) answerAsHost(q settings.Exchange) api.SiteHost {
 }
 
 // askAllHosts asks this host and all other hosts. This host's answer comes first.
-func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.SiteHost {
+func (r *Roster) askAllHosts(ctx context.Context, q site.Exchange) []api.SiteHost {
 	others := make(chan []api.SiteHost, 1)
 	go func() { others <- r.askHosts(ctx, r.peers.Names(), q) }()
 	own := r.answerAsHost(q)
@@ -251,15 +251,15 @@ func (r *Roster) askAllHosts(ctx context.Context, q settings.Exchange) []api.Sit
 // Site returns the newest description that this host can get, as colod site shows it.
 func (r *Roster) Site(ctx context.Context) api.Site {
 	s := api.Site{Node: r.cfg.Node}
-	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
-	var failed *settings.ArbiterError
-	if err := r.commitSite(ctx, settings.Edit{}); errors.As(err, &failed) {
+	r.askHosts(ctx, r.peers.Names(), site.Exchange{})
+	var failed *site.ArbiterError
+	if err := r.commitSite(ctx, site.Edit{}); errors.As(err, &failed) {
 		s.Problem = api.WitnessIsSilent + ": " + failed.Err.Error()
 	} else if err != nil {
 		s.Problem = err.Error()
 	}
 	r.Wake()
-	s.Hosts = r.askAllHosts(ctx, settings.Exchange{})
+	s.Hosts = r.askAllHosts(ctx, site.Exchange{})
 	_, own := r.site.Look()
 	d := own.Description
 	s.Revision, s.Pairs, s.Settings, s.Differences = d.Revision(), append([]string{}, d.ListPairs()...), d.ListSettings(), d.ListDifferences()
@@ -297,12 +297,12 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if q.Keep {
 		return r.keepEntry(ctx, q.Pair, by)
 	}
-	r.askHosts(ctx, r.peers.Names(), settings.Exchange{})
-	if err := r.commitSite(ctx, settings.Edit{}); err != nil {
+	r.askHosts(ctx, r.peers.Names(), site.Exchange{})
+	if err := r.commitSite(ctx, site.Edit{}); err != nil {
 		return nil, err
 	}
 	answer := &api.SiteAnswer{Changed: []api.Setting{}}
-	edit := settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
+	edit := site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
 		if q.Remove {
 			return r.draftRemoval(ctx, c, q)
 		}
@@ -318,7 +318,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err != nil {
 		return nil, err
 	}
-	tried := r.askAllHosts(ctx, settings.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
+	tried := r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
 	if err := cmp.Or(findRefusal(tried), findMissingCD(tried)); err != nil {
 		return nil, err
 	}
@@ -330,7 +330,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	}
 	_, own = r.site.Look()
 	answer.Revision = own.Description.Revision()
-	answer.Hosts = r.askAllHosts(r.ctx, settings.Exchange{Pair: q.Pair, Apply: true})
+	answer.Hosts = r.askAllHosts(r.ctx, site.Exchange{Pair: q.Pair, Apply: true})
 	for i := range answer.Hosts {
 		h := &answer.Hosts[i]
 		if at := slices.IndexFunc(tried, func(t api.SiteHost) bool { return t.Node == h.Node }); at >= 0 {
@@ -372,7 +372,7 @@ func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswe
 	if err != nil {
 		return nil, err
 	}
-	err = r.commitSite(ctx, settings.Edit{By: by, File: file, Do: func(_ *settings.Host, c *settings.Change) error {
+	err = r.commitSite(ctx, site.Edit{By: by, File: file, Do: func(_ *site.Host, c *site.Change) error {
 		c.LiftRemoval(r.cfg.Node, name)
 		return nil
 	}})
@@ -382,7 +382,7 @@ func (r *Roster) keepEntry(ctx context.Context, name, by string) (*api.SiteAnswe
 
 // draftRemoval writes the removal of a VM into c. The VM must be deleted. A new VM that could not
 // be added or started may be removed too, but without its images.
-func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.SiteChange) error {
+func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteChange) error {
 	if len(q.Set)+len(q.Append)+len(q.Unset) > 0 || q.AddDisk != "" || q.RemoveDisk != nil || q.AddCard != nil || q.RemoveCard != nil || q.Pair == "" {
 		return errors.New("remove needs a VM, and goes with no other change")
 	}
@@ -408,7 +408,7 @@ func (r *Roster) draftRemoval(ctx context.Context, c *settings.Change, q *api.Si
 }
 
 // readRecord reads a VM's ownership record from the witness.
-func (r *Roster) readRecord(ctx context.Context, name string) (arbiter.Record, error) {
+func (r *Roster) readRecord(ctx context.Context, name string) (witness.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
 	return r.arb.Get(ctx, name)

@@ -204,7 +204,7 @@ func (r *Roster) listServed() (all []*config.Pair) {
 // checkVacant refuses a VM whose disks would be copied over images that exist on this host already.
 // The paths were chosen on another host, so they may name unrelated files here.
 func checkVacant(p *config.Pair, stateDir string) error {
-	l := guest.Disks(p, stateDir)
+	l := machine.Disks(p, stateDir)
 	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
 		return nil // this host has had the VM before, so the images are the VM's
 	}
@@ -243,8 +243,8 @@ func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
 	return r.describeCards(g).Place(p), nil
 }
 
-func (r *Roster) describeCards(g *takenPair) settings.SpareCards {
-	return settings.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
+func (r *Roster) describeCards(g *takenPair) site.SpareCards {
+	return site.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
 }
 
 // openTaken makes the driver of a taken VM, and the links to the VM's hosts.

@@ -38,7 +38,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		return nil
 	}
 	defer r.lockStart(name)()
-	r.askHosts(ctx, r.peers.ListDiffering(r.site.Digest()), settings.Exchange{})
+	r.askHosts(ctx, r.peers.ListDiffering(r.site.Digest()), site.Exchange{})
 	r.awaitDriver(ctx, name)
 	before, _ := r.readRecord(ctx, name) // commitSite reports a witness that fails
 	last, _ := r.prepared.Load(name)
@@ -49,7 +49,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	isRetry := last == [2]uint64{before.Generation, r.site.Description().Revision()}
 	depends := false  // the VM is off, and its start depends on settings
 	endsOnce := false // some settings last for this start only
-	err := r.commitSite(ctx, settings.Edit{By: by, Do: func(h *settings.Host, c *settings.Change) error {
+	err := r.commitSite(ctx, site.Edit{By: by, Do: func(h *site.Host, c *site.Change) error {
 		r.renewDeleted(ctx, c, name)
 		hasSettings, hasPending := c.HasSettings(name)
 		hasUndoNote := c.ListUndone()[name] != ""
@@ -61,7 +61,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		depends = hasSettings
 		c.NoteUndone(name, "")
 		now, next, unfit := r.resolvePair(h, c.Description, name)
-		if now != nil && settings.LacksAddedDisk(c.Description, now) {
+		if now != nil && site.LacksAddedDisk(c.Description, now) {
 			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
 		// The VM starts as it was if this host has no entry of it, or if the settings do not fit
@@ -93,7 +93,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if endsOnce && err == nil {
 		r.prepared.Store(name, [2]uint64{before.Generation, r.site.Description().Revision()})
 	}
-	if errors.As(err, new(*settings.ArbiterError)) && !depends {
+	if errors.As(err, new(*site.ArbiterError)) && !depends {
 		return nil // the start itself reports a witness that fails
 	}
 	// Return after an error, or if this host has applied all of the description already.
@@ -102,7 +102,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	}
 	// All hosts apply the settings, and the first answer is this host's. If it cannot apply them to
 	// this VM, the VM starts only if they can be taken back.
-	for _, c := range r.askAllHosts(ctx, settings.Exchange{Apply: true, Starts: name})[0].Open {
+	for _, c := range r.askAllHosts(ctx, site.Exchange{Apply: true, Starts: name})[0].Open {
 		if depends && c.Pair == name && c.Kind == api.ConfigChanged && !r.undoUnserved(ctx, name, c.Reason) {
 			return fmt.Errorf("the VM is not started, because its settings cannot be applied: %s", c.Reason)
 		}
@@ -160,9 +160,9 @@ func (r *Roster) awaitDriver(ctx context.Context, name string) {
 
 // makeAddedImages makes the missing images of the disks that colod disk add has given a VM. If the
 // VM has used such a disk before, its start then refuses the new image as empty.
-func (r *Roster) makeAddedImages(ctx context.Context, d settings.Description, p *config.Pair) error {
-	l := guest.Disks(p, r.cfg.StateDir)
-	added, firstPending := settings.ListAddedDisks(d, p)
+func (r *Roster) makeAddedImages(ctx context.Context, d site.Description, p *config.Pair) error {
+	l := machine.Disks(p, r.cfg.StateDir)
+	added, firstPending := site.ListAddedDisks(d, p)
 	for _, i := range added {
 		err := atomicfile.MkdirAll(filepath.Dir(p.Disks[i].Path), 0o750)
 		if err == nil {

@@ -15,12 +15,12 @@ import (
 )
 
 // newRoster returns the roster of host a, without drivers, whose witness has this record.
-func newRoster(t *testing.T, record arbiter.Record) *Roster {
-	witness, err := arbiter.OpenFile(t.TempDir())
+func newRoster(t *testing.T, record witness.Record) *Roster {
+	file, err := witness.OpenFile(t.TempDir())
 	must.OK(t, err)
-	_, err = witness.Swap(t.Context(), arbiter.Record{}, record)
+	_, err = file.Swap(t.Context(), witness.Record{}, record)
 	must.OK(t, err)
-	return &Roster{ctx: t.Context(), log: zerolog.Nop(), arb: witness, cfg: &config.Config{Node: "a", StateDir: t.TempDir(), RunDir: t.TempDir()}}
+	return &Roster{ctx: t.Context(), log: zerolog.Nop(), arb: file, cfg: &config.Config{Node: "a", StateDir: t.TempDir(), RunDir: t.TempDir()}}
 }
 
 func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
@@ -40,7 +40,7 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 		if c.shared {
 			vms = []vmfiles.VM{{Name: "other", Files: []vmfiles.File{{Path: image, Raw: true}}}}
 		}
-		r := newRoster(t, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: c.ended, Reason: c.reason})
+		r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: c.ended, Reason: c.reason})
 		_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, vms)
 		if err != nil || exists(image) != c.stays {
 			t.Errorf("%s: the image stays: %v; %v", name, exists(image), err)
@@ -50,7 +50,7 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 
 // Pending settings change the machine, which both copies must share.
 func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
-	for record, off := range map[arbiter.Record]bool{
+	for record, off := range map[witness.Record]bool{
 		{Speaker: "a"}: true, {Speaker: "b", Ended: true}: true, {Speaker: "a", Standby: "b"}: false, {Speaker: "b"}: false,
 	} {
 		record.Pair, record.Generation = "g", 1
@@ -65,7 +65,7 @@ func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 func TestImagesOfAServedVMStay(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "image")
 	must.OK(t, os.WriteFile(image, []byte("in use"), 0o600))
-	r := newRoster(t, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: true, Reason: "deleted by an operator"})
+	r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: true, Reason: "deleted by an operator"})
 	r.drivers = map[string]*driver.Driver{"g": {}}
 	_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, nil)
 	if err == nil || !exists(image) {

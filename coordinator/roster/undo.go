@@ -174,9 +174,9 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 	}
 	// An added disk is taken back only while it is empty, because the VM may have used it on
 	// another host.
-	added, _ := settings.ListAddedDisks(own.Description, failed)
+	added, _ := site.ListAddedDisks(own.Description, failed)
 	for i := len(failed.Disks) - 1; i >= m.Disks && slices.Contains(added, i); i-- {
-		if blank, _ := guest.Disks(failed, r.cfg.StateDir).Disks[i].Blank(); !blank {
+		if blank, _ := machine.Disks(failed, r.cfg.StateDir).Disks[i].Blank(); !blank {
 			break
 		}
 		reverted.Disks, undoneTexts = reverted.Disks[:i], append(undoneTexts, fmt.Sprintf("the new disk %d", i))
@@ -198,7 +198,7 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 	}
 	text := describeUndo(undoneTexts, cause)
 	var ownKeys []string
-	err := r.commitSite(ctx, settings.Edit{By: settings.UndoAuthor, Do: func(h *settings.Host, c *settings.Change) error {
+	err := r.commitSite(ctx, site.Edit{By: site.UndoAuthor, Do: func(h *site.Host, c *site.Change) error {
 		if now, _, _ := r.resolvePair(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
 			return errNothingToUndo // the settings have changed since the failed start
 		}
@@ -223,7 +223,7 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 		return err
 	}
 	r.log.Error().Str("pair", name).Msg(text)
-	r.askAllHosts(r.ctx, settings.Exchange{Apply: true})
+	r.askAllHosts(r.ctx, site.Exchange{Apply: true})
 	return nil
 }
 
@@ -245,10 +245,10 @@ func describeUndo(settings []string, cause string) string {
 	return fmt.Sprintf("the VM did not start with %s, so it has its last working settings again: %s", strings.Join(settings, ", "), cause)
 }
 
-// resolve is settings.Host.Resolve, but holds back the values of this host's file with which a VM
+// resolve is site.Host.Resolve, but holds back the values of this host's file with which a VM
 // did not start. The view has the last working values instead, and held reports each one as a
 // conflict.
-func (r *Roster) resolve(h *settings.Host, d settings.Description) (v *settings.View, held []api.ConfigChange) {
+func (r *Roster) resolve(h *site.Host, d site.Description) (v *site.View, held []api.ConfigChange) {
 	v = h.Resolve(d)
 	for i := range v.Config.Pairs {
 		p := &v.Config.Pairs[i]

@@ -205,9 +205,9 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 	defer node.Close()
 	client, files := open("client")
 	defer client.Close()
-	record, err := node.Swap(ctx, arbiter.Record{}, arbiter.Record{Pair: "g", Generation: 1, Speaker: "a"})
+	record, err := node.Swap(ctx, witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "a"})
 	must.OK(t, err)
-	changed, refused := client.Swap(ctx, record, arbiter.Record{Pair: "g", Generation: 2, Speaker: "b"})
+	changed, refused := client.Swap(ctx, record, witness.Record{Pair: "g", Generation: 2, Speaker: "b"})
 
 	// The hosts have another authority, as colod setup and the pages make it.
 	site := platformtest.NewSite(t)

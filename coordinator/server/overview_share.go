@@ -30,7 +30,7 @@ func (s *Server) makeShare() api.Overview {
 	if ends := slices.Collect(maps.Values(s.witness.CertificateEnds())); len(ends) > 0 {
 		o.Hosts[0].WitnessCertificateEnd = slices.MinFunc(ends, time.Time.Compare)
 	}
-	if e := settings.FollowWitness(s.cfg).Arbiter.Etcd; e != nil {
+	if e := site.FollowWitness(s.cfg).Arbiter.Etcd; e != nil {
 		o.Witness = e.Endpoints
 	}
 	for i := range o.Guests {

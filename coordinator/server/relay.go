@@ -92,10 +92,10 @@ func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
 
 // findRecordOfOthers returns the ownership record of a request's VM. It reports whether only other
 // hosts run that VM, and the request may be relayed to them.
-func (s *Server) findRecordOfOthers(r *http.Request) (arbiter.Record, bool) {
+func (s *Server) findRecordOfOthers(r *http.Request) (witness.Record, bool) {
 	d := s.roster.Driver(r.PathValue("name"))
 	if d == nil || findRelay(r) != "" || d.Role() != pair.NoRole {
-		return arbiter.Record{}, false
+		return witness.Record{}, false
 	}
 	record := d.LastRecord()
 	runsElsewhere := record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Speaker != s.cfg.Node

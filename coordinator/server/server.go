@@ -47,8 +47,8 @@ type Daemon interface {
 	TestNotify(context.Context) ([]api.NotifyTry, error)
 	// CheckWitness returns why the witness would not accept a takeover by this host now.
 	CheckWitness(context.Context) error
-	AcceptWitness(ctx context.Context, site witness.Site, force bool) (api.WitnessAnswer, error)
-	AnswerWitness(ctx context.Context, move *witness.Move) (witness.Report, error)
+	AcceptWitness(ctx context.Context, site witnessmove.Site, force bool) (api.WitnessAnswer, error)
+	AnswerWitness(ctx context.Context, move *witnessmove.Move) (witnessmove.Report, error)
 }
 
 // Options are the parts of the daemon that a server uses.

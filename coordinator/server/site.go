@@ -59,7 +59,7 @@ func (s *Server) changeSite(w http.ResponseWriter, r *http.Request) {
 		return nil
 	})
 	switch {
-	case errors.As(err, new(settings.Refusal)):
+	case errors.As(err, new(site.Refusal)):
 		reply(w, http.StatusBadRequest, api.Error{Error: err.Error(), Code: api.CodeWrongChange})
 	case err != nil:
 		refuse(w, http.StatusConflict, err.Error())
@@ -83,8 +83,8 @@ func listChanged(q *api.SiteChange, answer *api.SiteAnswer) []api.Setting {
 
 // exchangeSite answers another host that sends its description of the site.
 func (s *Server) exchangeSite(w http.ResponseWriter, r *http.Request) {
-	var q settings.Exchange
-	if err := json.NewDecoder(io.LimitReader(r.Body, 2*settings.MaxSize)).Decode(&q); err != nil {
+	var q site.Exchange
+	if err := json.NewDecoder(io.LimitReader(r.Body, 2*site.MaxSize)).Decode(&q); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}

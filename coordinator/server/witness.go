@@ -43,7 +43,7 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 	err := s.audited(e, func(e *api.AuditEntry) (err error) {
 		former := ""
 		if req.Endpoint != "" {
-			former, err = witness.Relocate(ctx, witnessSite{s, e.Who}, s.cfg.Node, req.Endpoint)
+			former, err = witnessmove.Relocate(ctx, witnessSite{s, e.Who}, s.cfg.Node, req.Endpoint)
 		}
 		if err == nil {
 			a, err = s.daemon.AcceptWitness(ctx, witnessSite{s, e.Who}, req.Force)
@@ -55,7 +55,7 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 		return err
 	})
 	switch {
-	case errors.Is(err, witness.ErrSilent):
+	case errors.Is(err, witnessmove.ErrSilent):
 		refuse(w, http.StatusServiceUnavailable, err.Error())
 	case err != nil:
 		refuse(w, http.StatusConflict, err.Error())
@@ -67,12 +67,12 @@ func (s *Server) acceptWitness(w http.ResponseWriter, r *http.Request) {
 // answerWitness answers another host that leads a change of the witness. The body is the move to
 // make, or null if that host only wants this host's report.
 func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
-	var move *witness.Move
+	var move *witnessmove.Move
 	if err := body(r, &move); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	var report witness.Report
+	var report witnessmove.Report
 	answer := func(*api.AuditEntry) (err error) {
 		report, err = s.daemon.AnswerWitness(r.Context(), move)
 		return err
@@ -90,7 +90,7 @@ func (s *Server) answerWitness(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, report)
 }
 
-// witnessSite implements witness.Site. It sends requests to the hosts in the name of the caller
+// witnessSite implements witnessmove.Site. It sends requests to the hosts in the name of the caller
 // who.
 type witnessSite struct {
 	s   *Server
@@ -99,7 +99,7 @@ type witnessSite struct {
 
 // Ask sends a move to one host, which may be this one, and returns that host's report. A nil move
 // only asks for the report.
-func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) (report witness.Report, err error) {
+func (ws witnessSite) Ask(ctx context.Context, node string, move *witnessmove.Move) (report witnessmove.Report, err error) {
 	s := ws.s
 	switch peer := s.peers.Peer(node); {
 	case node == s.cfg.Node:
@@ -107,7 +107,7 @@ func (ws witnessSite) Ask(ctx context.Context, node string, move *witness.Move) 
 	case peer == nil && s.peers.Connected(node):
 		return report, errors.New("it has only just connected; try again")
 	case peer == nil:
-		return report, witness.ErrAbsent
+		return report, witnessmove.ErrAbsent
 	}
 	text, _ := json.Marshal(move) // never fails
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/witness", bytes.NewReader(text))

@@ -15,8 +15,8 @@ import (
 
 // arbiterModel is the witness: one ownership record behind a network, changed by compare-and-swap.
 type arbiterModel struct {
-	rec   arbiter.Record
-	stray arbiter.Record // the record of a second witness, which a host uses by mistake
+	rec   witness.Record
+	stray witness.Record // the record of a second witness, which a host uses by mistake
 	down  int64          // unreachable for all hosts until this time
 	cut   [maxNodes]bool // unreachable for one host
 
@@ -34,7 +34,7 @@ const (
 )
 
 // record returns the ownership record of the witness that this host uses.
-func (n *node) record() *arbiter.Record {
+func (n *node) record() *witness.Record {
 	if n.arbiter == wrongArbiter {
 		return &n.w.arb.stray
 	}

@@ -393,7 +393,7 @@ func TestBothHostsEnd(t *testing.T) {
 // not protect it together. Once both use the same witness, they do protect it.
 func TestTwoArbiters(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
-	records := []arbiter.Record{{}, {Speaker: "b"}, {Speaker: "a"}, {Speaker: "a", Standby: "b"}, {Speaker: "b", Standby: "a"}}
+	records := []witness.Record{{}, {Speaker: "b"}, {Speaker: "a"}, {Speaker: "a", Standby: "b"}, {Speaker: "b", Standby: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
 		// clients would reach two copies
 		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec

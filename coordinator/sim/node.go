@@ -76,13 +76,13 @@ type node struct {
 	queued       *identity.Report // the last one that is being saved
 	// the note that the next run of colod finds, if not that of the last run
 	restored *pair.Newest
-	naming   arbiter.Record // the last record that was to be replaced by one with a secondary
+	naming   witness.Record // the last record that was to be replaced by one with a secondary
 	// it is a second machine with the name of a host; it reaches only the witness and clients
 	namesake bool
 	// it is a namesake, and a system backup of the machine that has its place
 	isCopy     bool
 	bootEpoch  identity.Epoch    // the head of a namesake's history when it was switched on
-	found      arbiter.Record    // the first record that a namesake has replaced
+	found      witness.Record    // the first record that a namesake has replaced
 	linkSess   string            // the session to which pipe belongs
 	pipe       *pipeEnd          // this host's end of the link between the data paths
 	speaking   bool              // Speak is being carried out: the record was won

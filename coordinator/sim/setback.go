@@ -20,7 +20,7 @@ import (
 // VM can start from an older disk.
 type past struct {
 	parent  []uint64         // parent[a-1] is the answer that the disk had before answer a
-	records []arbiter.Record // the witness's backups, in the same order as each host's
+	records []witness.Record // the witness's backups, in the same order as each host's
 	backups [maxNodes][]backup
 	retired [maxNodes]*backup // the last machine that was replaced
 	kept    []uint64          // the newest answer of each image that was kept because of a doubt
@@ -31,7 +31,7 @@ type past struct {
 	// that host. A host may then serve clients against the ownership record. Only checkOnePrimary
 	// decides whether two hosts may do so at once.
 	doubtful bool
-	before   map[arbiter.Record]arbiter.Record // the record that each one has replaced
+	before   map[witness.Record]witness.Record // the record that each one has replaced
 	twice    map[[2]*qemu]int64                // since when two QEMUs are both primaries
 	decided  bool                              // a person has chosen, or forced
 	peaceAt  int64                             // when the administrator stopped meddling

@@ -25,9 +25,9 @@ import (
 const noticeTime = 25 * sec
 
 // noteRecord remembers that the witness has replaced one record by another.
-func (p *past) noteRecord(prev, next arbiter.Record) {
+func (p *past) noteRecord(prev, next witness.Record) {
 	if p.before == nil {
-		p.before = map[arbiter.Record]arbiter.Record{}
+		p.before = map[witness.Record]witness.Record{}
 	}
 	p.before[next] = prev
 }
@@ -35,7 +35,7 @@ func (p *past) noteRecord(prev, next arbiter.Record) {
 // follows reports whether the witness came to the ownership record r by way of old. A restore makes
 // the records branch: if the witness goes back from generation 5 to 3, the next record follows from
 // 3, but not from 5.
-func (p *past) follows(r, old arbiter.Record) bool {
+func (p *past) follows(r, old witness.Record) bool {
 	for r.Generation > old.Generation {
 		r = p.before[r]
 	}

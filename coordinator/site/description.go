@@ -1,4 +1,4 @@
-// Package settings is the description that all hosts of a site share. The description has the
+// Package site is the description that all hosts of a site share. The description has the
 // settings, and what each host's file (colod.yaml) says. A setting is a value for one key that
 // overrides the files of all hosts, such as the value that colod set has given. A host runs its
 // file with the settings laid over it.
@@ -12,7 +12,7 @@
 // is its configuration (config.Pair), while the type Entry is one value of the description.
 //
 // Only keeper.go, lost.go and state.go have I/O. docs/dev/site.md gives the reasons.
-package settings
+package site
 
 import (
 	"cmp"

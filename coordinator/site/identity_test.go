@@ -1,4 +1,4 @@
-package settings
+package site
 
 import (
 	"strings"
@@ -45,7 +45,7 @@ func TestIdentityLasts(t *testing.T) {
 
 // TestIdentityBeforeHostsMeet: a backup that either host has made alone stays the VM's.
 func TestIdentityBeforeHostsMeet(t *testing.T) {
-	s := &testSite{w: &witness{}}
+	s := &testSite{w: &fakeWitness{}}
 	s.a, s.b = s.newHost(t, "a", entry), s.newHost(t, "b", entry)
 	must.OK(t, s.a.commit(Edit{}))
 	must.OK(t, s.b.commit(Edit{}))

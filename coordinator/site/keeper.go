@@ -1,4 +1,4 @@
-package settings
+package site
 
 import (
 	"bytes"
@@ -232,7 +232,7 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 type ArbiterError struct{ Err error }
 
 func (e *ArbiterError) Error() string {
-	if arbiter.Unknown(e.Err) && errors.Is(e.Err, errSwap) {
+	if witness.Unknown(e.Err) && errors.Is(e.Err, errSwap) {
 		return fmt.Sprintf("the witness has not confirmed the change, which may still take effect: see colod site when it answers again (%v)", e.Err)
 	}
 	return fmt.Sprintf("nothing was changed, because the witness orders all changes and does not answer: %v", e.Err)
@@ -247,7 +247,7 @@ var errSwap = errors.New("write")
 // returns without an error, the witness and this host's disk have the change. If the witness lacks
 // a part of the description, as a new witness does, Commit writes that too. limit bounds each
 // request to the witness.
-func (k *Keeper) Commit(ctx context.Context, a arbiter.SiteKeeper, limit time.Duration, e Edit) error {
+func (k *Keeper) Commit(ctx context.Context, a witness.SiteKeeper, limit time.Duration, e Edit) error {
 	k.committing.Lock()
 	defer k.committing.Unlock()
 	reading, cancel := context.WithTimeout(ctx, limit)

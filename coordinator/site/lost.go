@@ -1,4 +1,4 @@
-package settings
+package site
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func (k *Keeper) IsLost() bool { return k.published.Load().Lost }
 
 // CatchUp merges the witness's description into this host's copy. Unlike Commit, it does not wait
 // for a change that is under way, and it works with a full disk.
-func (k *Keeper) CatchUp(ctx context.Context, a arbiter.SiteKeeper) error {
+func (k *Keeper) CatchUp(ctx context.Context, a witness.SiteKeeper) error {
 	_, own := k.Look()
 	data, err := a.ReadSite(ctx)
 	if err == nil {

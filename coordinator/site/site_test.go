@@ -1,4 +1,4 @@
-package settings
+package site
 
 import (
 	"bytes"
@@ -23,22 +23,22 @@ import (
 	"colod/internal/test/need"
 )
 
-// witness is a fake witness in memory.
-type witness struct {
+// fakeWitness is a fake witness in memory.
+type fakeWitness struct {
 	data       []byte
 	away       bool
 	loseAnswer bool   // the next swap happens, and its answer is lost
 	beforeSwap func() // runs once
 }
 
-func (w *witness) ReadSite(context.Context) ([]byte, error) {
+func (w *fakeWitness) ReadSite(context.Context) ([]byte, error) {
 	if w.away {
 		return nil, errors.New("away")
 	}
 	return w.data, nil
 }
 
-func (w *witness) SwapSite(_ context.Context, prev, next []byte) ([]byte, error) {
+func (w *fakeWitness) SwapSite(_ context.Context, prev, next []byte) ([]byte, error) {
 	if before := w.beforeSwap; before != nil {
 		w.beforeSwap = nil
 		before()
@@ -48,7 +48,7 @@ func (w *witness) SwapSite(_ context.Context, prev, next []byte) ([]byte, error)
 	}
 	if w.loseAnswer {
 		w.loseAnswer = false
-		return nil, arbiter.ErrUnknown
+		return nil, witness.ErrUnknown
 	}
 	return w.data, nil
 }
@@ -57,7 +57,7 @@ func (w *witness) SwapSite(_ context.Context, prev, next []byte) ([]byte, error)
 type testHost struct {
 	*Keeper
 	t         testing.TB
-	w         *witness
+	w         *fakeWitness
 	name, dir string
 	text      string // of its file, after the host's own keys
 }
@@ -117,12 +117,12 @@ func meet(a, b *testHost) {
 
 // testSite is two hosts that have met.
 type testSite struct {
-	w    *witness
+	w    *fakeWitness
 	a, b *testHost
 }
 
 func newSite(t testing.TB) *testSite {
-	s := &testSite{w: &witness{}}
+	s := &testSite{w: &fakeWitness{}}
 	s.a, s.b = s.newHost(t, "a", entry), s.newHost(t, "b", entry)
 	s.settle()
 	return s
@@ -490,7 +490,7 @@ func TestNoConfirmedChangeIsLost(t *testing.T) {
 			switch err := h.set(api.SiteChange{Pair: "g", Append: map[string]string{"tolerances": fmt.Sprintf("{name: %s, port: %d, header: Date}", name, number)}}); {
 			case err == nil:
 				confirmed = append(confirmed, name)
-			case arbiter.Unknown(err):
+			case witness.Unknown(err):
 				unknown = append(unknown, name)
 			case !s.w.away:
 				t.Fatalf("seed %d: %v", seed, err)

@@ -1,4 +1,4 @@
-package settings
+package site
 
 import (
 	"encoding/json"
@@ -38,7 +38,7 @@ func TestLostSwapIsMadeAgain(t *testing.T) {
 func TestUnconfirmedChangeStaysUnseen(t *testing.T) {
 	s := newSite(t)
 	s.w.loseAnswer = true
-	if err := s.a.commit(putNote("a")); !arbiter.Unknown(err) || s.a.hasNote("a") {
+	if err := s.a.commit(putNote("a")); !witness.Unknown(err) || s.a.hasNote("a") {
 		t.Errorf("%v; the host would pass the change on: %v", err, s.a.hasNote("a"))
 	}
 }
@@ -58,7 +58,7 @@ func TestCopyIsUsedOnlyFromTheDisk(t *testing.T) {
 
 // A daemon that dies after its very first swap learns its change from the witness.
 func TestKeyIsSavedBeforeItSeals(t *testing.T) {
-	s := &testSite{w: &witness{loseAnswer: true}}
+	s := &testSite{w: &fakeWitness{loseAnswer: true}}
 	a := s.newHost(t, "a", entry)
 	if a.commit(putNote("a")) == nil {
 		t.Fatal("the answer was not lost")
@@ -160,7 +160,7 @@ func TestRemovalAwaitsAnEntryThatWasNotRead(t *testing.T) {
 	for _, c := range []struct{ name, typo, newMAC string }{
 		{"deleted", "", ""}, {"the file is wrong meanwhile", "no_such_key: 1\n", ""}, {"made again", "", "52:54:00:00:00:02"},
 	} {
-		s := &testSite{w: &witness{}}
+		s := &testSite{w: &fakeWitness{}}
 		s.a, s.b = s.newHost(t, "a", entry), s.newHost(t, "b", "pairs: []\n")
 		s.settle()
 		s.b.text = entry

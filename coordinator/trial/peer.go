@@ -332,7 +332,7 @@ func (n *Node) tryRecord(ctx context.Context, pair string) (ms float64, problem,
 	began := time.Now()
 	err := n.Arbiter.Ready(ctx, pair)
 	ms = tally.MS(time.Since(began))
-	if why := new(arbiter.NotReadyError); errors.As(err, &why) {
+	if why := new(witness.NotReadyError); errors.As(err, &why) {
 		return ms, why.Problem, why.Cure
 	}
 	if err != nil {

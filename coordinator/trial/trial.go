@@ -89,7 +89,7 @@ type Options struct {
 	Version  string
 	Log      zerolog.Logger
 	Identity *certs.Identity
-	Arbiter  arbiter.Arbiter
+	Arbiter  witness.Arbiter
 
 	// Pairs returns the host's own VMs, which a reload may change. If it is nil, those of Config
 	// count.

@@ -1,11 +1,11 @@
-// Package arbiter defines the witness, which keeps one ownership record per VM. The record decides
+// Package witness defines the witness, which keeps one ownership record per VM. The record decides
 // which host is the primary. The package also has a witness in a local directory ([File]). The
 // witness for several hosts is in package etcd.
 //
 // A record changes only by compare-and-swap, and its generation grows with every change. A host
 // that wants a role swaps the record first, and takes the role only after it has won the swap. That
 // is the whole protection against two primaries. There are no leases and no clocks here.
-package arbiter
+package witness
 
 import (
 	"context"

@@ -178,7 +178,7 @@ func (c accessCommands) listOlderHosts(ctx context.Context) string {
 }
 
 func (c accessCommands) listTokens(ctx context.Context) error {
-	site, err := c.client().Site(ctx)
+	shared, err := c.client().Site(ctx)
 	if err != nil {
 		return explainSiteError(err)
 	}
@@ -191,8 +191,8 @@ func (c accessCommands) listTokens(ctx context.Context) error {
 	}
 	tokens := []token{}
 	var revoked []string
-	for _, s := range site.Settings {
-		if client, is := strings.CutPrefix(s.Key, tokenKeys+settings.CertificateMark); is {
+	for _, s := range shared.Settings {
+		if client, is := strings.CutPrefix(s.Key, tokenKeys+site.CertificateMark); is {
 			plain, _ := url.QueryUnescape(client) // a name that is not escaped is shown as it is
 			revoked = append(revoked, cmp.Or(plain, client))
 		} else if name, is := strings.CutPrefix(s.Key, tokenKeys); is && s.Pair == "" {
@@ -229,9 +229,9 @@ func (c accessCommands) revoke(ctx context.Context, name string, isCertificate b
 	change, done := api.SiteChange{Unset: []string{tokenKeys + name}}, "token %s is revoked\n"
 	switch {
 	case isCertificate:
-		change = api.SiteChange{Set: map[string]string{tokenKeys + settings.NameRevocation(name): settings.Revoked}}
+		change = api.SiteChange{Set: map[string]string{tokenKeys + site.NameRevocation(name): site.Revoked}}
 		done = "all certificates with the name %s are revoked\n"
-	case strings.HasPrefix(name, settings.CertificateMark): // that would remove a revocation
+	case strings.HasPrefix(name, site.CertificateMark): // that would remove a revocation
 		return usageError(errors.New("no token has such a name; --certificate revokes a certificate"))
 	}
 	answer, err := c.sendChange(ctx, change)

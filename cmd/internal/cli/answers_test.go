@@ -62,8 +62,8 @@ func TestSilentDaemon(t *testing.T) {
 		}
 	}
 	// Questions have no --timeout.
-	defer func(was time.Duration) { daemon.AnswerTimeout = was }(daemon.AnswerTimeout)
-	daemon.AnswerTimeout = 20 * time.Millisecond
+	defer func(was time.Duration) { client.AnswerTimeout = was }(client.AnswerTimeout)
+	client.AnswerTimeout = 20 * time.Millisecond
 	for _, line := range []string{
 		"status", "host list", "host remove b", "audit", "events", "events g --follow", "report list", "report list g", "report show 1", "report export g", "report summary g", "report suggest g", "report stats g",
 		"console", "console g", "console g --log", "vnc", "vnc g", "backup g " + filepath.Join(t.TempDir(), "g.qcow2"), "record g -o " + filepath.Join(t.TempDir(), "g.rec"), "trial", "trial --remove",
@@ -76,7 +76,7 @@ func TestSilentDaemon(t *testing.T) {
 		}
 		cancel()
 	}
-	daemon.AnswerTimeout = time.Hour
+	client.AnswerTimeout = time.Hour
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	var said bytes.Buffer

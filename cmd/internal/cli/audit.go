@@ -34,7 +34,7 @@ unless you add --all-hosts.`,
 		Example: "  colod audit\n  colod audit web1 --limit 20 --json",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), client.AnswerTimeout)
 			defer cancel()
 			name := ""
 			if len(args) == 1 {
@@ -42,7 +42,7 @@ unless you add --all-hosts.`,
 			}
 			all, err := c.client().Audit(ctx, limit, name)
 			if err != nil {
-				return daemon.ExplainTimeout(err)
+				return client.ExplainTimeout(err)
 			}
 			if allHosts || !c.json {
 				all = append(all, fetchOtherAudits(ctx, c, limit, name)...)

@@ -41,8 +41,8 @@ alone. The exit status is 1 if a renewal has failed, or if a machine has not ans
 			if h.Config, err = config.LoadToExtend(file); err != nil {
 				return err
 			}
-			h.Config = settings.FollowWitness(h.Config)
-			h.FetchCluster = daemon.Socket(h.Config.API.Socket).FetchCluster
+			h.Config = site.FollowWitness(h.Config)
+			h.FetchCluster = client.Socket(h.Config.API.Socket).FetchCluster
 			if h.CADir == "" {
 				if h.CADir, err = setup.FindCADir(); err != nil {
 					return err

@@ -65,7 +65,7 @@ Certificates that you have made with the old authority, as for clients of the AP
 }
 
 func (c *cli) confirmReplaced(ctx context.Context, cfg *config.Config) error {
-	h := renewal.Host{Config: settings.FollowWitness(cfg)}
+	h := renewal.Host{Config: site.FollowWitness(cfg)}
 	if err := h.ConfirmReplaced(ctx); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ const replacementWait = 45 * time.Second
 
 // replaceAuthorities runs renewal.Host.Replace on the host of cfg.
 func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again bool, off ...string) renewal.Replacement {
-	h := renewal.Host{Config: settings.FollowWitness(cfg), Wait: replacementWait, FetchCluster: daemon.Socket(cfg.API.Socket).FetchCluster}
+	h := renewal.Host{Config: site.FollowWitness(cfg), Wait: replacementWait, FetchCluster: client.Socket(cfg.API.Socket).FetchCluster}
 	if dir, err := setup.FindCADir(); err == nil && os.Geteuid() == 0 {
 		h.CADir = dir
 	}

@@ -77,7 +77,7 @@ func (c snapshotCommands) clone(ctx context.Context, pair, name, to string) erro
 			for _, done := range all {
 				os.Remove(done.Path)
 			}
-			return daemon.MarkUnreachable(fmt.Errorf("copy disk %d of snapshot %s: %w", d.Disk, name, err))
+			return client.MarkUnreachable(fmt.Errorf("copy disk %d of snapshot %s: %w", d.Disk, name, err))
 		}
 		all = append(all, cloned{d.Disk, path, d.Format, d.Size})
 	}

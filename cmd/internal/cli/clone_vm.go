@@ -32,7 +32,7 @@ Ctrl-C during the copy of the disks leaves nothing behind.`,
 			r.begin(cmd, args[1])
 			clone, err := r.job.Clone(ctx, args[0])
 			if r.EndCopy(); err != nil {
-				return daemon.MarkUnreachable(fmt.Errorf("clone %s: %w", args[0], err))
+				return client.MarkUnreachable(fmt.Errorf("clone %s: %w", args[0], err))
 			}
 			if c.json {
 				c.printJSON(clone)

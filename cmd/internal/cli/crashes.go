@@ -85,7 +85,7 @@ func (c vmCommands) showCrashes(ctx context.Context, p *api.PairStatus, id, pict
 	}
 	var b bytes.Buffer
 	if err := c.client().CrashFile(ctx, p.Pair, p.Crashes[i].ID, "console.log", &b); err != nil {
-		return daemon.MarkUnreachable(err)
+		return client.MarkUnreachable(err)
 	}
 	lines := strings.Split(strings.TrimRight(strings.ReplaceAll(console.StripControls(b.String()), "\r", ""), "\n"), "\n")
 	fmt.Fprintf(c.out, "\nEnd of the console's log, which is in %s:\n", termsafe.Line(p.Crashes[i].Dir))
@@ -101,7 +101,7 @@ func (c vmCommands) savePicture(ctx context.Context, pair, id, path string) erro
 	if err != nil {
 		return fmt.Errorf("save the picture: %w", err)
 	}
-	err = daemon.MarkUnreachable(c.client().CrashFile(ctx, pair, id, "screen.png", f))
+	err = client.MarkUnreachable(c.client().CrashFile(ctx, pair, id, "screen.png", f))
 	if err = errors.Join(err, f.Close()); err != nil {
 		_ = os.Remove(path)
 		return err

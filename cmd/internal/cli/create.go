@@ -203,7 +203,7 @@ func isCtrlC(ctx context.Context) bool {
 func (c *cli) discardNewVM(ctx context.Context, job *protect.Job, why error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Minute)
 	defer cancel()
-	cfg, err := settings.LoadConfig(job.Options.Config)
+	cfg, err := site.LoadConfig(job.Options.Config)
 	if err != nil || !slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool {
 		return p.Name == job.Name && slices.Equal(p.Network.HardwareAddr(), job.Machine.Cards[0].MAC)
 	}) {

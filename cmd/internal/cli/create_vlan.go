@@ -31,7 +31,7 @@ func formatVLANs(word string) (string, error) {
 // requireVLAN refuses to leave the VLAN open on a bridge whose VMs have one. The new VM would join
 // the bridge's default VLAN, which is often that of the hosts.
 func requireVLAN(configFile, bridge string) error {
-	cfg, err := settings.LoadConfig(configFile)
+	cfg, err := site.LoadConfig(configFile)
 	if err != nil {
 		return err
 	}

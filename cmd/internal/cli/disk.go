@@ -225,7 +225,7 @@ func (c *cli) resizeDisks(ctx context.Context, args []string, timeout time.Durat
 }
 
 // explainDiskChoice replaces the refusal of a new size if the change names none of the VM's disks.
-func explainDiskChoice(ctx context.Context, socket daemon.Socket, change api.SiteChange, refusal error) error {
+func explainDiskChoice(ctx context.Context, socket client.Socket, change api.SiteChange, refusal error) error {
 	if api.CodeOf(refusal) != api.CodeWrongChange {
 		return refusal
 	}

@@ -42,7 +42,7 @@ func listDisks(vm *api.OverviewGuest) []listedDisk {
 // listHostInventory prints what only this host may have, or nothing. The package's removal and the
 // playbooks show that text.
 func (c *cli) listHostInventory(file string) error {
-	cfg, err := settings.LoadConfig(file)
+	cfg, err := site.LoadConfig(file)
 	if err != nil {
 		return usageError(err)
 	}

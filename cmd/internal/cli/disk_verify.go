@@ -69,7 +69,7 @@ func (c *cli) verifyDisks(ctx context.Context, args []string, req api.VerifyRequ
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("compare the disks of %s: interrupted", name)
 	case err != nil:
-		return daemon.MarkUnreachable(fmt.Errorf("compare the disks of %s: %w", name, err))
+		return client.MarkUnreachable(fmt.Errorf("compare the disks of %s: %w", name, err))
 	case c.json:
 		c.printJSON(v)
 	default:

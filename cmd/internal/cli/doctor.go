@@ -41,12 +41,12 @@ addresses, but no passwords, tokens, keys or logs, and nothing that a VM has sen
 			if path != "" {
 				cfg, err := config.Load(path)
 				if err == nil {
-					cfg, err = settings.LayOver(cfg)
+					cfg, err = site.LayOver(cfg)
 				}
 				if err != nil {
 					return usageError(err)
 				}
-				opt.Config = settings.FollowWitness(cfg)
+				opt.Config = site.FollowWitness(cfg)
 			}
 			if opt.Config != nil && !cmd.Flags().Changed("socket") {
 				c.socket = opt.Config.API.Socket

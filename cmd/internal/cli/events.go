@@ -62,7 +62,7 @@ events, one object per line; add --sentences to get the sentences as JSON.`,
 			if err == nil && shown == 0 && !c.json && isTerminal(c.err) { // cron would send it by mail
 				fmt.Fprintln(c.err, "no events in this time (--since all shows older ones)")
 			}
-			return daemon.MarkUnreachable(err)
+			return client.MarkUnreachable(err)
 		},
 	}
 	c.socketFlag(cmd)
@@ -124,8 +124,8 @@ const timelinePoll = 250 * time.Millisecond
 
 // showTimeline prints the sentences.
 func (c eventPrinter) showTimeline(ctx context.Context, q api.EventQuery) (shown int, err error) {
-	client := c.client()
-	list, err := fetchTimeline(ctx, client, q.Pair, "")
+	apiClient := c.client()
+	list, err := fetchTimeline(ctx, apiClient, q.Pair, "")
 	if err == nil && !c.json {
 		c.hintAtOlderEvents(ctx, q, list.Entries)
 	}
@@ -149,7 +149,7 @@ func (c eventPrinter) showTimeline(ctx context.Context, q api.EventQuery) (shown
 		seen = listed
 		for known := list.Digest; err == nil && list.Digest == known; {
 			time.Sleep(timelinePoll)
-			list, err = fetchTimeline(ctx, client, q.Pair, known)
+			list, err = fetchTimeline(ctx, apiClient, q.Pair, known)
 		}
 		if err != nil && !errors.Is(err, api.ErrLostContact) {
 			return shown, nil // the daemon has stopped, which also ends a stream of raw events
@@ -158,8 +158,8 @@ func (c eventPrinter) showTimeline(ctx context.Context, q api.EventQuery) (shown
 	return shown, err
 }
 
-func fetchTimeline(ctx context.Context, client *api.Client, vm, known string) (list timeline.List, err error) {
-	resp, err := client.Open(ctx, http.MethodGet, timeline.Route+"?"+url.Values{"pair": {vm}, "known": {known}}.Encode(), nil)
+func fetchTimeline(ctx context.Context, apiClient *api.Client, vm, known string) (list timeline.List, err error) {
+	resp, err := apiClient.Open(ctx, http.MethodGet, timeline.Route+"?"+url.Values{"pair": {vm}, "known": {known}}.Encode(), nil)
 	if err != nil {
 		return list, err
 	}

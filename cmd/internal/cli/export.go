@@ -54,7 +54,7 @@ asks the witness which host that is. The VM and its images stay as they are.`,
 }
 
 func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) error {
-	cfg, err := settings.LoadConfig(file)
+	cfg, err := site.LoadConfig(file)
 	if err != nil {
 		return usageError(err)
 	}
@@ -87,11 +87,11 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) e
 	for i, path := range p.CDROMs {
 		m.CDROMs = append(m.CDROMs, vmimport.Disk{Source: path, Format: "raw", Target: fmt.Sprint(i)})
 	}
-	firmware, err := guest.FindFirmware(p, cfg.StateDir)
+	firmware, err := machine.FindFirmware(p, cfg.StateDir)
 	if err != nil {
 		return fmt.Errorf("export %s: %w", name, err)
 	}
-	if path := guest.Variables(p, cfg.StateDir); path != "" {
+	if path := machine.Variables(p, cfg.StateDir); path != "" {
 		m.UEFI, m.NVRAM = true, []vmimport.Disk{{Source: path, Format: "raw"}}
 	}
 	if err := vmimport.Newest(cfg.StateDir, p); err != nil {
@@ -101,7 +101,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) e
 	if len(p.Disks) > 0 {
 		doubt = vmimport.ConfirmNewest(ctx, cfg, name)
 	}
-	for _, item := range storage.ListInventory(guest.Disks(p, cfg.StateDir), cfg.Node) {
+	for _, item := range storage.ListInventory(machine.Disks(p, cfg.StateDir), cfg.Node) {
 		if item.Kind == api.KeptDiffering {
 			doubt = cmp.Or(doubt, fmt.Errorf("%s may be damaged: %s; see colod status %s", item.Path, item.Reason, name))
 		} else {
@@ -123,7 +123,7 @@ func (c *cli) exportVM(ctx context.Context, name, file, to string, force bool) e
 	if firmware != nil {
 		firmware.Variables = strings.Join(pathsOf(m.NVRAM), "") // one or none
 	}
-	text, err := vmimport.ToDomain(guest.AsStarted(p, cfg.StateDir), paths, cdroms, firmware)
+	text, err := vmimport.ToDomain(machine.AsStarted(p, cfg.StateDir), paths, cdroms, firmware)
 	if err != nil {
 		return fmt.Errorf("export %s: %w", name, err)
 	}

@@ -16,22 +16,22 @@ import (
 )
 
 // writeExportedHost makes the files of host a, whose VM guest1 has one disk.
-func writeExportedHost(t *testing.T) (dir string, witness arbiter.Arbiter) {
+func writeExportedHost(t *testing.T) (dir string, store witness.Arbiter) {
 	dir = t.TempDir()
 	must.OK(t, os.WriteFile(dir+"/disk.raw", make([]byte, 1<<20), 0o600))
 	text := strings.Replace(rightConfig, `{etcd: {endpoints: ["https://198.51.100.11:2379"]}}`, "{file: {shared: true, path: "+dir+"/records}}", 1)
 	must.OK(t, os.WriteFile(dir+"/colod.yaml", fmt.Appendf(nil, "%s    disks: [{path: %s/disk.raw, format: raw, size: 1M}]\nstate_dir: %[2]s\n", text, dir), 0o600))
-	records, err := arbiter.OpenFile(dir + "/records")
+	records, err := witness.OpenFile(dir + "/records")
 	must.OK(t, err)
-	must.OK(t, records.Keep(arbiter.Kept(dir+"/arbiter.id")))
+	must.OK(t, records.Keep(witness.Kept(dir+"/arbiter.id")))
 	return dir, records
 }
 
 // TestExportAsksWitness has host a, which was off while the VM continued on host b.
 func TestExportAsksWitness(t *testing.T) {
 	need.QEMU(t)
-	dir, witness := writeExportedHost(t)
-	var last arbiter.Record
+	dir, store := writeExportedHost(t)
+	var last witness.Record
 	var err error
 	for _, c := range []struct {
 		ranOn, flag, says string
@@ -41,7 +41,7 @@ func TestExportAsksWitness(t *testing.T) {
 		{"b", "--force", "names host b", exitOK},
 		{"a", "--yes", "colod delete", exitOK},
 	} {
-		last, err = witness.Swap(t.Context(), last, arbiter.Record{Pair: "guest1", Generation: last.Generation + 1, Speaker: c.ranOn, Ended: true})
+		last, err = store.Swap(t.Context(), last, witness.Record{Pair: "guest1", Generation: last.Generation + 1, Speaker: c.ranOn, Ended: true})
 		must.OK(t, err)
 		var said bytes.Buffer
 		to := t.TempDir()
@@ -58,8 +58,8 @@ func TestExportAsksWitness(t *testing.T) {
 // from the other host's.
 func TestInventoryWithoutADaemon(t *testing.T) {
 	need.QEMU(t)
-	dir, witness := writeExportedHost(t)
-	_, err := witness.Swap(t.Context(), arbiter.Record{}, arbiter.Record{Pair: "guest1", Generation: 1, Speaker: "a", Ended: true})
+	dir, store := writeExportedHost(t)
+	_, err := store.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "guest1", Generation: 1, Speaker: "a", Ended: true})
 	must.OK(t, err)
 	expect := func(exit int, says string, args ...string) {
 		t.Helper()

@@ -83,7 +83,7 @@ func (c hostCommands) handoverAtShutdown(ctx context.Context, path string) error
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(err.Error()))
 	} else {
 		c.socket, runDir = cfg.API.Socket, cfg.RunDir
-		if running, err := settings.LayOver(cfg); err == nil {
+		if running, err := site.LayOver(cfg); err == nil {
 			cfg = running
 		}
 		for i := range cfg.Pairs {

@@ -90,7 +90,7 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 	for _, mac := range macAddress.FindAllString(vm, -1) {
 		macs[strings.ToLower(mac)] = true
 	}
-	cfg, err := settings.LoadConfig(path)
+	cfg, err := site.LoadConfig(path)
 	if errors.Is(err, fs.ErrNotExist) || len(macs) == 0 {
 		return ""
 	}
@@ -122,7 +122,7 @@ func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
 
 // running says why a VM that colod is to adopt may not be started now.
 func running(ctx context.Context, socket, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	st, err := api.NewClient(socket).Status(ctx)
 	if err != nil {

@@ -73,7 +73,7 @@ func (c hostCommands) evacuationCommand(cmd *cobra.Command, run func(*evacuation
 			}
 		})
 		if err := run(job, ctx); err != nil {
-			return daemon.MarkUnreachable(fmt.Errorf("%s host %s: %w", cmd.Name(), st.Node, err))
+			return client.MarkUnreachable(fmt.Errorf("%s host %s: %w", cmd.Name(), st.Node, err))
 		}
 		if c.json {
 			c.printJSON(job.Result)
@@ -97,7 +97,7 @@ func (c hostCommands) runOnHost(ctx context.Context, host, verb string, asJSON b
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
-			return daemon.MarkUnreachable(err)
+			return client.MarkUnreachable(err)
 		case line.Error != "":
 			return errors.New(line.Error)
 		case line.Result != nil:

@@ -100,7 +100,7 @@ func (c hostCommands) removeHost(ctx context.Context, host string, force bool, f
 	}}
 	answers, err := removal.Run(ctx)
 	if err != nil && !errors.Is(err, evacuation.ErrUnknownHost) {
-		return daemon.MarkUnreachable(fmt.Errorf("remove host %s: %w", host, err))
+		return client.MarkUnreachable(fmt.Errorf("remove host %s: %w", host, err))
 	}
 	result := hostRemoval{Removed: err == nil, Moved: removal.Moved, Left: []string{}}
 	if result.Cluster, err = c.daemon().FetchCluster(ctx); err != nil {

@@ -25,7 +25,7 @@ channel fails.`,
 			defer cancel()
 			a, err := c.client().TestNotify(ctx)
 			if err != nil {
-				return daemon.ExplainTimeout(err)
+				return client.ExplainTimeout(err)
 			}
 			code := exitOK
 			for _, t := range a.Tried {

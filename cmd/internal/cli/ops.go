@@ -32,7 +32,7 @@ func (c *cli) socketFlag(cmd *cobra.Command) {
 
 func (c *cli) client() *api.Client { return api.NewClient(c.socket) }
 
-func (c *cli) daemon() daemon.Socket { return daemon.Socket(c.socket) }
+func (c *cli) daemon() client.Socket { return client.Socket(c.socket) }
 
 // fetchStatus returns the host's status, with only the VM that args name if they name one. That
 // VM's status may be another host's.
@@ -65,9 +65,9 @@ func (c *cli) fetchOverview(ctx context.Context, name string) (*api.OverviewGues
 
 // readLines yields the objects of an answer that has one per line. An error is the last thing that
 // it yields.
-func readLines[T any](ctx context.Context, client *api.Client, method, path string) iter.Seq2[T, error] {
+func readLines[T any](ctx context.Context, apiClient *api.Client, method, path string) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		resp, err := client.Open(ctx, method, path, nil)
+		resp, err := apiClient.Open(ctx, method, path, nil)
 		if err != nil {
 			yield(*new(T), err)
 			return
@@ -86,7 +86,7 @@ func unfinished(err error, what string, timeout time.Duration) error {
 	if errors.Is(err, context.Canceled) {
 		return fmt.Errorf("%s: interrupted; colod may carry on with it, see colod status", what)
 	}
-	return daemon.MarkUnreachable(fmt.Errorf("%s: %w", what, err))
+	return client.MarkUnreachable(fmt.Errorf("%s: %w", what, err))
 }
 
 // onePair is the VM that a command is about: the named one, or the only one.

@@ -132,7 +132,7 @@ func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, images 
 
 // findDisks returns the disks of a VM, if file is the configuration of its host and has the VM.
 func findDisks(file string, st *api.PairStatus) (disks []config.Disk, known bool) {
-	cfg, err := settings.LoadConfig(file)
+	cfg, err := site.LoadConfig(file)
 	if err != nil || cfg.Node != st.Node {
 		return nil, false
 	}

@@ -52,7 +52,7 @@ colod does this automatically, unless auto_protect is off.`,
 		if cmd.Flags().Changed("timeout") {
 			o.timeout = timeout
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), min(timeout, daemon.AnswerTimeout))
+		ctx, cancel := context.WithTimeout(cmd.Context(), min(timeout, client.AnswerTimeout))
 		site, err := c.daemon().FetchOverview(ctx)
 		cancel()
 		isMeant := func(g api.OverviewGuest) bool { return g.Status.Pair == args[0] && !g.Stale }

@@ -52,7 +52,7 @@ func (r *protectReporter) awaitNewVM(ctx context.Context, in *protect.Installer,
 // showLife prints where the VM runs, and what it has shown of itself. In JSON, the status comes
 // last.
 func (r *protectReporter) showLife(ctx context.Context, in *protect.Installer, p *api.PairStatus) error {
-	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	life := in.DescribeLife(ctx, p)
 	if r.json {

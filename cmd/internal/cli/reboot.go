@@ -51,7 +51,7 @@ func (c vmCommands) reboot(ctx context.Context, name string, req api.OpRequest) 
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("reboot %s: interrupted; a reboot that has begun continues, see colod status", name)
 	case err != nil:
-		return daemon.MarkUnreachable(err)
+		return client.MarkUnreachable(err)
 	}
 	if err := c.showOutcome(pair.OpStart, st); err != nil || st.Undone == "" {
 		return err

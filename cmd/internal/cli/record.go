@@ -51,7 +51,7 @@ The file contains the VM's traffic. Keep it as secret as that.`,
 				err = nil
 			}
 			if err := errors.Join(err, out.close()); err != nil {
-				return daemon.MarkUnreachable(fmt.Errorf("record: %w", err))
+				return client.MarkUnreachable(fmt.Errorf("record: %w", err))
 			}
 			if c.json {
 				c.printJSON(map[string]any{"pair": name, "file": path, "bytes": n})

@@ -113,7 +113,7 @@ func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter re
 	if err != nil {
 		return err
 	}
-	return daemon.MarkUnreachable(f.readHosts(ctx, c, name, filter, fn))
+	return client.MarkUnreachable(f.readHosts(ctx, c, name, filter, fn))
 }
 
 func (f *reportFlags) all(ctx context.Context, c *cli, args []string) ([]*report.Report, report.Filter, error) {
@@ -472,7 +472,7 @@ func (c *cli) reportStats() *cobra.Command {
 			}
 			st, err := c.client().ReportStats(cmd.Context(), name)
 			if err != nil {
-				return daemon.MarkUnreachable(err)
+				return client.MarkUnreachable(err)
 			}
 			if c.json {
 				c.printJSON(st)

@@ -193,11 +193,11 @@ func (c *cli) protectionCost(ctx context.Context, name, since string, from time.
 	st := &node.Pairs[0]
 	records, from, err := fetchCheckpoints(ctx, c, st, since, from)
 	if err != nil {
-		return nil, daemon.MarkUnreachable(err)
+		return nil, client.MarkUnreachable(err)
 	}
 	series, err := c.client().Series(ctx, name, 0)
 	if err != nil {
-		return nil, daemon.MarkUnreachable(err)
+		return nil, client.MarkUnreachable(err)
 	}
 	for _, host := range listHosts(st)[1:] {
 		if more, err := c.daemon().FetchSeries(ctx, name, host, 0); err == nil {

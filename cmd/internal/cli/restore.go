@@ -50,7 +50,7 @@ There the VM gets new MAC addresses if this site has the original.
 			err := r.job.Run(ctx, r.path)
 			r.EndCopy()
 			if err != nil {
-				return daemon.MarkUnreachable(fmt.Errorf("restore %s: %w", args[0], err))
+				return client.MarkUnreachable(fmt.Errorf("restore %s: %w", args[0], err))
 			}
 			return nil
 		},

@@ -90,7 +90,7 @@ func (c *cli) reportContact(isLost bool) {
 	if isTerminal(c.err) {
 		fmt.Fprint(c.err, "\r\x1b[K") // over a line of progress
 	}
-	fmt.Fprintln(c.err, "colod:", daemon.DescribeContact(isLost))
+	fmt.Fprintln(c.err, "colod:", client.DescribeContact(isLost))
 }
 
 // report shows err and turns it into the exit code.

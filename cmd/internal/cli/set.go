@@ -90,7 +90,7 @@ func parseSettings(args []string) (api.SiteChange, error) {
 		}
 		var err error
 		if change.Pair == "" {
-			value, err = settings.ResolveValue(key, value)
+			value, err = site.ResolveValue(key, value)
 		}
 		if to[key] = value; err != nil {
 			return change, fmt.Errorf("%s: %w", key, err)

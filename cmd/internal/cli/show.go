@@ -67,7 +67,7 @@ so they are the same on every host. You can leave out the name if there is only 
 
 var itemNumber = lazyre.New(`\[\d+\]`)
 
-func fetchShown(ctx context.Context, socket daemon.Socket, args []string) (*shownVM, error) {
+func fetchShown(ctx context.Context, socket client.Socket, args []string) (*shownVM, error) {
 	site, err := socket.FetchOverview(ctx)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func fetchShown(ctx context.Context, socket daemon.Socket, args []string) (*show
 		}
 		vm.Settings = d.Settings
 	}
-	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	if list, err := fetchTimeline(ctx, socket.NewClient(), args[0], ""); err == nil { // the rest is still worth showing
 		vm.LastTakeover = list.LastTakeover

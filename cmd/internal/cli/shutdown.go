@@ -29,7 +29,7 @@ const shutdownTimeoutUsage = "how long to wait for the outcome; the default coun
 // the end of the grace period.
 func (c *cli) shutDown(cmd *cobra.Command, args []string, op pair.Op, req api.OpRequest) (*api.PairStatus, error) {
 	timeout, _ := cmd.Flags().GetDuration("timeout") // each of these commands has it
-	lookup, cancel := context.WithTimeout(cmd.Context(), min(timeout, daemon.AnswerTimeout))
+	lookup, cancel := context.WithTimeout(cmd.Context(), min(timeout, client.AnswerTimeout))
 	defer cancel()
 	name, err := c.onePair(lookup, args)
 	if err != nil {
@@ -107,7 +107,7 @@ func (c *cli) reportKill(name, why string) {
 // for a VM that is known to run still, because a daemon that hangs may yet be stopped.
 func (c *cli) shutDownPrimaries(ctx context.Context, timeout time.Duration) error {
 	listPrimaries := func() []api.PairStatus {
-		ctx, cancel := context.WithTimeout(ctx, min(timeout, daemon.AnswerTimeout))
+		ctx, cancel := context.WithTimeout(ctx, min(timeout, client.AnswerTimeout))
 		defer cancel()
 		st, err := c.fetchStatus(ctx, nil)
 		if err != nil {
@@ -115,14 +115,14 @@ func (c *cli) shutDownPrimaries(ctx context.Context, timeout time.Duration) erro
 		}
 		return slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Role != pair.Speaker.String() })
 	}
-	vms, client := listPrimaries(), c.client()
+	vms, apiClient := listPrimaries(), c.client()
 	failures := make([]error, len(vms))
 	var wg sync.WaitGroup
 	for i, vm := range vms {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, timeout+time.Duration(vm.GraceMS)*time.Millisecond)
 			defer cancel()
-			_, err := client.Do(ctx, vm.Pair, pair.OpStop, api.OpRequest{})
+			_, err := apiClient.Do(ctx, vm.Pair, pair.OpStop, api.OpRequest{})
 			if err != nil && slices.ContainsFunc(listPrimaries(), func(p api.PairStatus) bool { return p.Pair == vm.Pair }) {
 				failures[i] = err
 			}

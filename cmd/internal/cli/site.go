@@ -48,7 +48,7 @@ func explainSiteError(err error) error {
 	if api.CodeOf(err) == api.CodeWrongChange {
 		return usageError(err)
 	}
-	return daemon.MarkUnreachable(err)
+	return client.MarkUnreachable(err)
 }
 
 func printSite(w io.Writer, s *api.Site) {

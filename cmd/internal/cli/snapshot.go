@@ -126,7 +126,7 @@ func (c snapshotCommands) takeSnapshot(ctx context.Context, pair string, req api
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("snapshot of %s: interrupted; nothing is left of it", pair)
 	case err != nil:
-		return daemon.MarkUnreachable(fmt.Errorf("snapshot of %s: %w", pair, err))
+		return client.MarkUnreachable(fmt.Errorf("snapshot of %s: %w", pair, err))
 	case c.json:
 		c.printJSON(s)
 		return nil
@@ -143,7 +143,7 @@ func (c snapshotCommands) takeSnapshot(ctx context.Context, pair string, req api
 
 func (c snapshotCommands) deleteSnapshot(ctx context.Context, args []string) error {
 	if err := c.client().DeleteSnapshot(ctx, args[0], args[1]); err != nil {
-		return daemon.MarkUnreachable(fmt.Errorf("delete snapshot %s of %s: %w", args[1], args[0], err))
+		return client.MarkUnreachable(fmt.Errorf("delete snapshot %s of %s: %w", args[1], args[0], err))
 	}
 	if c.json {
 		c.printJSON(struct{}{})
@@ -162,7 +162,7 @@ func (c snapshotCommands) snapshotListCommand() *cobra.Command {
 		Args:    rangeArgs(0, 1),
 		PreRunE: c.refuseVerbAsVM,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), daemon.AnswerTimeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), client.AnswerTimeout)
 			defer cancel()
 			if len(args) == 0 {
 				vms, err := c.listSiteVMs(ctx)
@@ -177,7 +177,7 @@ func (c snapshotCommands) snapshotListCommand() *cobra.Command {
 			name := args[0]
 			all, err := c.client().Snapshots(ctx, name)
 			if err != nil {
-				return daemon.ExplainTimeout(fmt.Errorf("list the snapshots of %s: %w", name, err))
+				return client.ExplainTimeout(fmt.Errorf("list the snapshots of %s: %w", name, err))
 			}
 			if c.json {
 				c.printJSON(all)
@@ -280,11 +280,11 @@ Then colod protects it again.`,
 }
 
 func (c snapshotCommands) findSnapshot(ctx context.Context, pair, name string) (*api.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	all, err := c.client().Snapshots(ctx, pair)
 	if err != nil {
-		return nil, daemon.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
+		return nil, client.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
 	}
 	if s := chooseSnapshot(all, name); s != nil {
 		return s, nil
@@ -312,7 +312,7 @@ func (c snapshotCommands) rollback(ctx context.Context, pair, name string, req a
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("rollback of %s: interrupted; if the VM was being shut down already, colod carries on: see colod status", pair)
 	case err != nil:
-		return daemon.MarkUnreachable(fmt.Errorf("rollback of %s: %w", pair, err))
+		return client.MarkUnreachable(fmt.Errorf("rollback of %s: %w", pair, err))
 	case c.json:
 		c.printJSON(kept)
 		return nil

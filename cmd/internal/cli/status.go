@@ -89,7 +89,7 @@ func (c *cli) fetchOwnStatus(ctx context.Context, args []string) (*api.NodeStatu
 }
 
 // writeStatus writes the status for people, with only the VM that args name if they name one.
-func writeStatus(ctx context.Context, socket daemon.Socket, w io.Writer, args []string) error {
+func writeStatus(ctx context.Context, socket client.Socket, w io.Writer, args []string) error {
 	site, err := socket.FetchOverview(ctx)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func explainNoSetup(err error, socket, configFile string) error {
 	if _, statErr := os.Stat(configFile); !errors.Is(statErr, fs.ErrNotExist) {
 		return err
 	}
-	return daemon.MarkUnreachable(fmt.Errorf("%w, because this host is not set up yet (there is no %s): run colod setup", api.ErrUnreachable, configFile))
+	return client.MarkUnreachable(fmt.Errorf("%w, because this host is not set up yet (there is no %s): run colod setup", api.ErrUnreachable, configFile))
 }
 
 // watchStatus repeats the status; with JSON one object a line.

@@ -72,7 +72,7 @@ The exit status is 1 if it has found a serious problem.`,
 				return err
 			}
 			if remove {
-				return daemon.MarkUnreachable(opt.Client.EndTrial(ctx))
+				return client.MarkUnreachable(opt.Client.EndTrial(ctx))
 			}
 			out := c.out
 			if c.json {
@@ -81,7 +81,7 @@ The exit status is 1 if it has found a serious problem.`,
 			began := time.Now()
 			opt.Say = func(s string) { fmt.Fprintf(out, "%6.1f s  %s\n", time.Since(began).Seconds(), termsafe.Line(s)) }
 			if restart {
-				opt.Restart = daemon.Restart
+				opt.Restart = client.Restart
 			}
 			opt.Program = "/proc/self/exe"
 			opt.Kernel, opt.Initrd = filepath.Join(guest, trialKernel), filepath.Join(guest, trialInitrd)

@@ -50,7 +50,7 @@ vm.args: -device virtio-tablet-pci.`,
 			// viewer.
 			first, err := c.client().Screen(ctx, name)
 			if err != nil && !errors.Is(err, api.ErrNotNow) {
-				return daemon.MarkUnreachable(fmt.Errorf("screen of %s: %w", name, err))
+				return client.MarkUnreachable(fmt.Errorf("screen of %s: %w", name, err))
 			}
 			if err == nil {
 				first.Close()

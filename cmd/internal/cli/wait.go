@@ -81,7 +81,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 // findAskLimit bounds a question before the command itself, which reports a daemon that hangs.
 func findAskLimit(cmd *cobra.Command) time.Duration {
 	limit, _ := cmd.Flags().GetDuration("timeout")
-	return min(limit, daemon.AnswerTimeout)
+	return min(limit, client.AnswerTimeout)
 }
 
 // waiter waits for one VM.

@@ -53,13 +53,13 @@ is off or lost, add --force.`,
 			}
 			answer, err := c.client().AcceptWitness(cmd.Context(), req)
 			if err != nil {
-				return fmt.Errorf("accept the witness: %w", daemon.MarkUnreachable(err))
+				return fmt.Errorf("accept the witness: %w", client.MarkUnreachable(err))
 			}
 			if c.json {
 				c.printJSON(answer)
 				return nil
 			}
-			for _, line := range daemon.DescribeWitness(req, answer) {
+			for _, line := range client.DescribeWitness(req, answer) {
 				fmt.Fprintln(c.out, termsafe.Line(line))
 			}
 			return nil

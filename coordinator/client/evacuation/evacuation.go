@@ -39,13 +39,13 @@ type Result struct {
 // Job is one drain or one resume of the daemon's own host.
 type Job struct {
 	Result
-	daemon daemon.Socket
+	daemon client.Socket
 	show   func(step string)
 	state  hostapi.DrainState
 }
 
 // NewJob returns a job that reports its steps to show.
-func NewJob(d daemon.Socket, host string, show func(step string)) *Job {
+func NewJob(d client.Socket, host string, show func(step string)) *Job {
 	return &Job{daemon: d, show: show, Host: host, Moved: []string{}, Unprotected: []string{}, Off: []string{}}
 }
 
@@ -209,7 +209,7 @@ func (j *Job) requestUntil(ctx context.Context, name string, patience time.Durat
 			if i < 0 { // a spare forgets a VM that has left it
 				if st, err = j.daemon.FindPairStatus(ctx, name); err == nil {
 					i = 0
-				} else if !daemon.IsDeleted(err) {
+				} else if !client.IsDeleted(err) {
 					return fmt.Errorf("%w; run the command again when all hosts answer", err)
 				}
 			}

@@ -285,10 +285,10 @@ func (r *Removal) moveCopies(ctx context.Context, vms []api.OverviewGuest, up []
 // awaitCopies waits until a VM is protected as wanted, and both of its hosts have all its
 // snapshots.
 func (r *Removal) awaitCopies(ctx context.Context, vm *api.OverviewGuest, wanted func(*api.PairStatus) bool) error {
-	name, client := vm.Status.Pair, r.daemon.NewClient()
+	name, apiClient := vm.Status.Pair, r.daemon.NewClient()
 	var now api.PairStatus
 	err := r.requestUntil(ctx, name, Patience, func(p *api.PairStatus) bool { now = *p; return wanted(p) }, func() error {
-		_, err := client.Do(ctx, name, pair.OpProtect, api.OpRequest{})
+		_, err := apiClient.Do(ctx, name, pair.OpProtect, api.OpRequest{})
 		if err == nil {
 			err = errors.New("its copies have not settled") // requestUntil looks again
 		}
@@ -319,7 +319,7 @@ func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus, wante
 		// The list has the secondary's snapshots only while the VM is protected. So it counts only
 		// if the protection has lasted.
 		after, err := r.daemon.FindPairStatus(ctx, name)
-		isDeleted := daemon.IsDeleted(err)
+		isDeleted := client.IsDeleted(err)
 		if err != nil && !isDeleted {
 			return fmt.Errorf("check that %s is still protected: %w", name, err)
 		}

@@ -76,7 +76,7 @@ func awaitCopiesAt(t *testing.T, answer func(path string) any) error {
 			t.Error(err)
 		}
 	}))
-	r := Removal{Job: NewJob(daemon.Socket(socket), "b", func(string) {})}
+	r := Removal{Job: NewJob(client.Socket(socket), "b", func(string) {})}
 	vm := api.OverviewGuest{Status: api.PairStatus{Pair: "web1"}, Machine: &api.GuestMachine{Disks: []api.MachineDisk{{Kind: "replicated"}}}}
 	return r.awaitCopies(t.Context(), &vm, isProtected)
 }

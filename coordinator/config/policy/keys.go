@@ -40,7 +40,7 @@ const (
 //
 // A new key is newer. Give it a check if its value names a file or a program, or gets into QEMU's
 // command line as text. A key that is in force AtOnce or with the NextCopy must be read from
-// settings.LiveEntry, or be handed on by Driver.Reconfigure.
+// site.LiveEntry, or be handed on by Driver.Reconfigure.
 var rules = map[string]rule{
 	// The VM as a whole.
 	"name":        {ways: Description, effect: newOwner},

@@ -52,7 +52,7 @@ type Options struct {
 	Age         *statedir.BackupWatch // receives each outcome; may be nil
 
 	Identity    func() *vmid.VMIdentity // returns nil while the VM's identity is not known
-	Record      func() arbiter.Record   // the ownership record, as the pair machine knows it
+	Record      func() witness.Record   // the ownership record, as the pair machine knows it
 	CheckImages func() error            // says why the images here are not the stopped VM's disks
 
 	Ctx context.Context // ends with the VM's driver

@@ -17,7 +17,7 @@ import (
 
 // Describe returns the VM's description for a backup, without its UEFI variables.
 func (k *Backups) Describe() (*api.BackupMachine, error) {
-	p := settings.ReadLive(k.Ctx, k.Config)
+	p := site.ReadLive(k.Ctx, k.Config)
 	text, err := config.EncodePair(p)
 	return &api.BackupMachine{Config: string(text), Description: p.Description}, err
 }
@@ -34,7 +34,7 @@ func (k *Backups) Machine(id string) (*api.BackupMachine, error) {
 			return nil, fmt.Errorf("read the VM's UEFI variables: %w", err)
 		}
 	}
-	m.CDROMs = readSmallCDs(settings.ReadLive(k.Ctx, k.Config).CDROMs, api.MaxVariables-len(m.Variables))
+	m.CDROMs = readSmallCDs(site.ReadLive(k.Ctx, k.Config).CDROMs, api.MaxVariables-len(m.Variables))
 	return m, err
 }
 

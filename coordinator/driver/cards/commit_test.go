@@ -1,4 +1,4 @@
-package guestnet
+package cards
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package guestnet
+package cards
 
 import (
 	"context"

@@ -54,7 +54,7 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 	if err != nil {
 		return nil, err
 	}
-	a := &api.AdoptAnswer{Pair: c.Pair.Name, PID: got.Process.PID, QEMU: got.Machine.Version.String(), Misfits: guest.Compare(c.Pair, got, want)}
+	a := &api.AdoptAnswer{Pair: c.Pair.Name, PID: got.Process.PID, QEMU: got.Machine.Version.String(), Misfits: machine.Compare(c.Pair, got, want)}
 	foreign := qmp.Foreign{Name: c.Pair.Name, Monitor: req.Monitor, OOB: req.OOB, Log: req.Log}
 	if taps := got.CardTaps(c.Pair); taps != nil {
 		a.Tap, a.MoreTaps = taps[0], taps[1:]
@@ -93,12 +93,12 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 
 // inspect returns the virtual hardware of the QEMU behind a monitor socket, and the hardware that
 // this QEMU should have.
-func (c *Custody) inspect(ctx context.Context, monitor string) (*guest.Running, *qmp.Machine, error) {
+func (c *Custody) inspect(ctx context.Context, monitor string) (*machine.Running, *qmp.Machine, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	next := c.Size()
-	got, want, err := c.Host.InspectVM(ctx, guest.WithSize(c.Pair, next), monitor)
-	if err == nil && next != guest.SizeOf(c.Pair) && (want.Memory != got.Machine.Memory || want.CPUs != got.Machine.CPUs) {
+	got, want, err := c.Host.InspectVM(ctx, machine.WithSize(c.Pair, next), monitor)
+	if err == nil && next != machine.SizeOf(c.Pair) && (want.Memory != got.Machine.Memory || want.CPUs != got.Machine.CPUs) {
 		// The other program may have started QEMU with the size in the configuration.
 		return c.Host.InspectVM(ctx, c.Pair, monitor)
 	}

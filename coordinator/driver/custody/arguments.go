@@ -11,11 +11,11 @@ import (
 // arguments returns the command line with which another program has to start QEMU so that colod can
 // adopt it. The QEMU's own sockets and devices appear as placeholders, such as TAP.
 func (c *Custody) arguments() []string {
-	vm := &guest.WithSize(c.Pair, c.Size()).VM
+	vm := &machine.WithSize(c.Pair, c.Size()).VM
 	// Without firmware the secondary cannot be launched, and that launch reports the error.
-	firmware, _ := guest.FindFirmware(c.Pair, c.StateDir)
+	firmware, _ := machine.FindFirmware(c.Pair, c.StateDir)
 	if firmware != nil {
-		firmware.Variables = guest.Variables(c.Pair, c.StateDir)
+		firmware.Variables = machine.Variables(c.Pair, c.StateDir)
 	}
 	cpu := vm.CPU
 	if vm.Accel != "tcg" {
@@ -26,14 +26,14 @@ func (c *Custody) arguments() []string {
 	a = append(a, firmware.Args(false)...)
 	a = append(a, qmp.SleepArgs(vm.Machine)...)
 	nics := *c.Pair
-	nics.VM.Traits = guest.ChooseTraits(c.Pair)
+	nics.VM.Traits = machine.ChooseTraits(c.Pair)
 	a = append(a, nics.VM.Traits.FormatGlobals(vm.Args)...)
 	nics.Network.Tap = "TAP"
 	nics.Networks = slices.Clone(nics.Networks)
 	for i := range nics.Networks {
 		nics.Networks[i].Tap = fmt.Sprintf("TAP%d", i)
 	}
-	a = append(a, guest.NICArgs(&nics)...)
+	a = append(a, machine.NICArgs(&nics)...)
 	if vm.OwnAgent() {
 		a = append(a, qmp.AgentArgs("SOCKET")...)
 	}

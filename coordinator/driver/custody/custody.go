@@ -34,13 +34,13 @@ type Options struct {
 	StateDir string // the host's state directory
 	VMDir    string // the directory of the QEMU that colod controls
 	Host     platform.Adopter
-	Cards    *guestnet.Cards
+	Cards    *cards.Cards
 	Log      zerolog.Logger
 
 	VM      func() *platform.Running // the QEMU that colod controls here; nil: none
-	Size    func() guest.Size        // the size that the VM gets when it is started here
+	Size    func() machine.Size      // the size that the VM gets when it is started here
 	Disks   func() *disk.Layout      // nil: the VM has none
-	Record  func() arbiter.Record    // the ownership record as the pair machine knows it
+	Record  func() witness.Record    // the ownership record as the pair machine knows it
 	Primary func() bool              // reports whether this host is the primary
 	Ask     func(context.Context, pair.Ask) error
 }

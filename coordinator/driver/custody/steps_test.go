@@ -45,9 +45,9 @@ func (o *outsider) Sockets() qmp.Foreign { return qmp.Foreign{Name: "g", Tap: "t
 func (o *outsider) Disown() error        { o.onDisown(); return nil }
 func (o *outsider) turn() platform.Turn  { return platform.Turn{VM: &platform.Running{VM: o}} }
 
-func (o *outsider) InspectVM(context.Context, *config.Pair, string) (*guest.Running, *qmp.Machine, error) {
+func (o *outsider) InspectVM(context.Context, *config.Pair, string) (*machine.Running, *qmp.Machine, error) {
 	m := &qmp.Machine{Version: qmp.Version{Major: 7, Minor: 2}}
-	return &guest.Running{Machine: m, Process: o.process, Status: "running", COLO: "none"}, m, nil
+	return &machine.Running{Machine: m, Process: o.process, Status: "running", COLO: "none"}, m, nil
 }
 
 var errClaim = errors.New("the monitor does not answer")
@@ -61,8 +61,8 @@ func newCustody(t *testing.T, host *outsider) *Custody {
 	return New(Options{
 		Pair: p, Node: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Host: host, Log: zerolog.Nop(),
 		VM:     func() *platform.Running { return nil },
-		Size:   func() guest.Size { return guest.SizeOf(p) },
-		Record: func() arbiter.Record { return arbiter.Record{Speaker: "a"} },
+		Size:   func() machine.Size { return machine.SizeOf(p) },
+		Record: func() witness.Record { return witness.Record{Speaker: "a"} },
 	})
 }
 

@@ -36,7 +36,7 @@ func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, lo
 	done := make(chan struct{})
 	defer close(done)
 	work.Go(func() {
-		tick := time.NewTicker(guest.ProgressEvery)
+		tick := time.NewTicker(machine.ProgressEvery)
 		defer tick.Stop()
 		for {
 			select {
@@ -85,7 +85,7 @@ func (m *Memory) Status() *api.MemoryStatus {
 // least once in each interval of length every. disks returns the progress of a disk's copy, or nil
 // if no disk is being copied.
 func (m *Memory) Watch(ctx context.Context, every time.Duration, disks func() *disk.Progress, further func()) {
-	t := time.NewTicker(min(guest.ProgressEvery, every))
+	t := time.NewTicker(min(machine.ProgressEvery, every))
 	defer t.Stop()
 	var r reached
 	for {

@@ -86,7 +86,7 @@ func (s *Session) token(class peer.Class) [32]byte {
 
 func (o *Streams) options(s *Session) relay.Options {
 	key := differ.DigestKey(s.Derive("pages"))
-	return relay.Options{Key: &key, Copy: settings.ReadLive(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
+	return relay.Options{Key: &key, Copy: site.ReadLive(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
@@ -101,7 +101,7 @@ func (o *Streams) options(s *Session) relay.Options {
 
 // pages returns for how many pages of the VM's memory both hosts remember what was sent.
 func (o *Streams) pages(s *Session, memory int64) int {
-	return int(settings.ReadLive(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
+	return int(site.ReadLive(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
 }
 
 // Connect starts the primary's relay, which carries to the other host what QEMU sends to the

@@ -252,7 +252,7 @@ func (k *Disks) noteProgress() func(disk.Progress) {
 			k.rate.Reset()
 		}
 		k.rate.Note(time.Now(), p.Done)
-		if now := time.Now(); now.Sub(told) >= guest.ProgressEvery {
+		if now := time.Now(); now.Sub(told) >= machine.ProgressEvery {
 			told = now
 			what := "disks are being copied"
 			if p.Compared {
@@ -266,7 +266,7 @@ func (k *Disks) noteProgress() func(disk.Progress) {
 // renewBitmaps regularly replaces QEMU's bitmaps of what was written, so that they stay small. It
 // is for a session without rounds, and runs on a goroutine of its own.
 func (k *Disks) renewBitmaps(s *Session, q *qmp.Monitor) {
-	t := time.NewTicker(guest.RenewInterval)
+	t := time.NewTicker(machine.RenewInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -383,7 +383,7 @@ func (k *Disks) leaveReplication(t platform.Turn) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), guest.LeaveTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), machine.LeaveTimeout)
 	defer cancel()
 	k.removeTrail() // the VM's writes are about to bypass the activity log
 	if err := k.layout.Leave(ctx, q); err != nil {

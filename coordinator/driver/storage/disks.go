@@ -141,7 +141,7 @@ type Disks struct {
 // New returns the disks of a VM, or nil if the VM has none. It completes what an earlier colod has
 // begun with them.
 func New(o Options) *Disks {
-	l := guest.Disks(o.Pair, o.StateDir)
+	l := machine.Disks(o.Pair, o.StateDir)
 	if l.Empty() {
 		return nil
 	}

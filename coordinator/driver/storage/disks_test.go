@@ -45,7 +45,7 @@ func talkWith(t *testing.T, k *Disks, name string, say func(*talker)) error {
 // TestDiskTalk: what two hosts say of their images, and what is remembered of it.
 func TestDiskTalk(t *testing.T) {
 	p := &config.Pair{Name: "g", Disks: []config.Disk{{Path: "/i/a", Format: "raw", Size: 1 << 30, Kind: "replicated"}}}
-	l := guest.Disks(p, t.TempDir())
+	l := machine.Disks(p, t.TempDir())
 	base := func() string {
 		t.Helper()
 		o, err := l.Offer()

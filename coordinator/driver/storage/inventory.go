@@ -36,7 +36,7 @@ func ListInventory(l *disk.Layout, host string) []api.KeptImage {
 // ListHostInventory returns what only this host may have of all VMs that it has had. It needs no
 // daemon, and no entries of the VMs.
 func ListHostInventory(cfg *config.Config) (all []api.KeptImage) {
-	root := guest.Disks(&config.Pair{}, cfg.StateDir).Dir
+	root := machine.Disks(&config.Pair{}, cfg.StateDir).Dir
 	vms, _ := os.ReadDir(root) // a host that never had a VM has no such directory
 	for _, vm := range vms {
 		book := openInventory(&disk.Layout{Dir: filepath.Join(root, vm.Name())}, cfg.Node)

@@ -56,7 +56,7 @@ type RequestOptions struct {
 	// Where returns the pair machine's state, this host's role, and the reason for the state.
 	Where func() (state pair.State, role pair.Role, why string)
 	// Record returns the ownership record as the pair machine knows it.
-	Record func() arbiter.Record
+	Record func() witness.Record
 	// Arbiter returns why the witness would not let the ownership record be changed now.
 	Arbiter func(context.Context) error
 	// Released returns an error if a QEMU that colod has let go still runs the VM here.

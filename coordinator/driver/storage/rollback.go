@@ -192,7 +192,7 @@ func IsRollingBack(r *Requests) bool { return r.rollback.busy.Load() }
 
 // wishFor returns the wish that completes a rollback.
 func (r *Requests) wishFor(back *disk.Rollback) restart.Wish {
-	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: settings.ReadLive(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
+	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: site.ReadLive(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
 }
 
 // setBack has the VM restarted with the copies, and waits for that. A VM that was off is started as

@@ -18,7 +18,7 @@ func TestTouchedImages(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "image")
 	p := &config.Pair{Name: "g", Disks: []config.Disk{{Path: path, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}
-	l := guest.Disks(p, filepath.Join(dir, "state"))
+	l := machine.Disks(p, filepath.Join(dir, "state"))
 	write := func(name, text string) {
 		t.Helper()
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {

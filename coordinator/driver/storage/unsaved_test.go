@@ -21,7 +21,7 @@ func TestNoLaunchAfterAnUnsavedTakeover(t *testing.T) {
 	must.OK(t, os.WriteFile(path, []byte("data"), 0o600))
 	must.OK(t, unix.Mount("none", state, "tmpfs", 0, "size=1m"))
 	defer unix.Unmount(state, unix.MNT_DETACH)
-	l := guest.Disks(&config.Pair{Name: "g", Disks: []config.Disk{{Path: path, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, state)
+	l := machine.Disks(&config.Pair{Name: "g", Disks: []config.Disk{{Path: path, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, state)
 	k := newTestPair().disks(t, l)
 	k.Opened()
 	must.OK(t, unix.Mount("none", state, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))

@@ -246,7 +246,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
 		Secret: s.Key("sums"), Server: r.server(), Do: do, AwaitWrites: s.awaitWrites,
-		Rate: cmp.Or(req.Rate, int64(settings.ReadLive(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
+		Rate: cmp.Or(req.Rate, int64(site.ReadLive(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
 	})
 	if err != nil {
 		if s.Ctx.Err() == nil {
@@ -416,7 +416,7 @@ func (r *Requests) keepVerified() {
 		r.reportDisplaced()
 		state, role, _ := r.Where()
 		known := r.known()
-		wanted := known.isVerifyDue(settings.ReadLive(r.Ctx, r.Pair).Verify, time.Now())
+		wanted := known.isVerifyDue(site.ReadLive(r.Ctx, r.Pair).Verify, time.Now())
 		session := r.Session()
 		hasJustFailed := session == failedIn && time.Since(failedAt) < verifyLate
 		cannotVerify := role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing

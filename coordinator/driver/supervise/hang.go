@@ -16,7 +16,7 @@ import (
 // A QEMU "hangs" if it does nothing at all. The VM is "held back" if it runs, but a slow processor
 // or disk of either host keeps it waiting. The monitor is QEMU's control connection (QMP).
 //
-// A "part" is what is slow, such as this host's processor or the other host's disk (pace.Part), and
+// A "part" is what is slow, such as this host's processor or the other host's disk (lag.Part), and
 // a verdict names a part and the reason. Strain is the time that QEMU has waited for a part of this
 // host, minus all other time (strain.go). So strain grows only while QEMU waits more than half of
 // the time. Lag is a similar sum of the VM's waits for the other host (package pace).
@@ -69,7 +69,7 @@ type Awaits struct {
 	// IsSecondary says that the other host's QEMU depends on this one instead.
 	IsSecondary bool
 	// Session has the waits for checkpoints and for the secondary's output.
-	Session pace.Session
+	Session lag.Session
 }
 
 // Blame is the cause of a QEMU's hang.
@@ -102,9 +102,9 @@ type HangJudge struct {
 	answers uint64        // Backlog.Answers at the last call
 	quiet   time.Duration // how long that number has been the same
 
-	other   pace.Judge   // judges the other host
-	strain  strain       // judges this host
-	verdict pace.Verdict // of the last call, on a part that holds the VM back
+	other   lag.Judge   // judges the other host
+	strain  strain      // judges this host
+	verdict lag.Verdict // of the last call, on a part that holds the VM back
 }
 
 // Look takes the result of a check, and returns the cause if QEMU hangs or is held back. With
@@ -122,15 +122,15 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 	// A secondary that waits for its own disk is reported as slow, and not as hung. The primary
 	// decides whether that harms the VM.
 	case isHung && v.IsSecondary && v.Blocked && !v.Stopped:
-		j.verdict = pace.Verdict{Part: pace.OwnDisk, Reason: "its disk is too slow: QEMU waits for its images or overlays, and " + reason}
+		j.verdict = lag.Verdict{Part: lag.OwnDisk, Reason: "its disk is too slow: QEMU waits for its images or overlays, and " + reason}
 	case isHung:
-		j.verdict = pace.Verdict{}
+		j.verdict = lag.Verdict{}
 		return reason, ThisVM
 	}
 	switch j.verdict.Part {
-	case pace.None:
+	case lag.None:
 		return reason, Nothing
-	case pace.OtherDisk, pace.OtherQEMU:
+	case lag.OtherDisk, lag.OtherQEMU:
 		return j.verdict.Reason, OtherDisk
 	}
 	return j.verdict.Reason, thisHost
@@ -138,8 +138,8 @@ func (j *HangJudge) Look(now time.Duration, v vitals) (reason string, by Blame) 
 
 // judgePace finds a part of either host that holds the VM back. A verdict on the other host comes
 // first. With keep_slow_secondary, this host's strain gives no verdict.
-func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
-	s := pace.Sample{Session: v.Session, Disks: v.Backlog, IsPaused: v.Pause, IsCopying: v.Copying, IsOpening: v.IsSent && v.Copying, KeepSlow: v.KeepSlow}
+func (j *HangJudge) judgePace(step time.Duration, v vitals) lag.Verdict {
+	s := lag.Sample{Session: v.Session, Disks: v.Backlog, IsPaused: v.Pause, IsCopying: v.Copying, IsOpening: v.IsSent && v.Copying, KeepSlow: v.KeepSlow}
 	// A QEMU that lacks processor time gets little done even while it does not wait for the other
 	// host. IsStarved keeps that time from reducing the lag. secondaryStrain is the shorter of the
 	// two limits of strain, and is used here for either role.
@@ -151,13 +151,13 @@ func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
 	// Turn says which QEMU a checkpoint waits for. If the driver cannot tell, this QEMU's threads
 	// do: if they neither work nor wait for this host, they wait for the other one.
 	switch {
-	case s.Turn != pace.EitherTurn:
+	case s.Turn != lag.EitherTurn:
 	case v.Stopped, v.Runnable:
-		s.Turn = pace.OwnTurn
+		s.Turn = lag.OwnTurn
 	case v.Blocked: // an unprotected VM would wait for that disk too
-		s.Turn = pace.NoCheckpoint
+		s.Turn = lag.NoCheckpoint
 	default:
-		s.Turn = pace.OtherTurn
+		s.Turn = lag.OtherTurn
 	}
 	// Time spent waiting for the other host is not held against this host's disk.
 	if v.Request != 0 || v.Waits {
@@ -170,7 +170,7 @@ func (j *HangJudge) judgePace(step time.Duration, v vitals) pace.Verdict {
 	if v.Copying && !v.IsSecondary { // the copy loads the disk
 		j.strain.disk, j.strain.owed = 0, 0
 	}
-	if verdict := j.other.Look(step, s); verdict.Part != pace.None || v.KeepSlow {
+	if verdict := j.other.Look(step, s); verdict.Part != lag.None || v.KeepSlow {
 		return verdict
 	}
 	// The shorter limit applies to a secondary, and during a copy, which can be made later.

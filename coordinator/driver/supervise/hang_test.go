@@ -82,11 +82,11 @@ func TestHangJudgeDisks(t *testing.T) {
 		"and its guest calculates":      {func(i int) vitals { return vitals{CPU: uint64(i), Request: 7, Pause: true} }, mostPause, OtherDisk},
 		"and a checkpoint does":         {func(i int) vitals { return vitals{Answered: true, Request: 7, Pause: i > 10} }, mostPause, OtherDisk},
 		"at the end of the copy":        {func(int) vitals { return vitals{Answered: true, IsSent: true, Copying: true} }, mostPause, OtherDisk},
-		"while the guest is copied":     {func(i int) vitals { return vitals{CPU: 9, Request: 7, Pause: true, Copying: true} }, pace.MostLag, OtherDisk},
-		"and answers":                   {func(i int) vitals { return vitals{Answered: true, Request: 7} }, pace.MostLag, OtherDisk},
+		"while the guest is copied":     {func(i int) vitals { return vitals{CPU: 9, Request: 7, Pause: true, Copying: true} }, lag.MostLag, OtherDisk},
+		"and answers":                   {func(i int) vitals { return vitals{Answered: true, Request: 7} }, lag.MostLag, OtherDisk},
 		"the other one is slow":         {func(i int) vitals { return vitals{CPU: 9, Request: uint64(1 + i/10)} }, 0, Nothing},
 		"the other one, then this one":  {func(i int) vitals { return vitals{CPU: 9, Request: uint64(max(15-i, 0))} }, hangAfter, ThisVM},
-		"waits for the flush of a copy": {func(int) vitals { return vitals{CPU: 9, Backlog: diskflow.Backlog{IsFlushing: true}} }, pace.MostLag, OtherDisk},
+		"waits for the flush of a copy": {func(int) vitals { return vitals{CPU: 9, Backlog: diskflow.Backlog{IsFlushing: true}} }, lag.MostLag, OtherDisk},
 		"the disk here hangs":           {func(int) vitals { return vitals{Blocked: true, Backlog: diskflow.Backlog{Answers: 1}} }, hangBlocked, ThisVM},
 		"the disk here is slow": {func(i int) vitals {
 			return vitals{Answered: i%30 == 0, Blocked: true, Backlog: diskflow.Backlog{Answers: uint64(1 + i/30)}}

@@ -26,7 +26,7 @@ type PairOptions struct {
 	// Deaf is called if the secondary has stopped sending.
 	Deaf func(reason string)
 	// HeldBack is called, again and again, while a part of either host holds the VM back.
-	HeldBack func(pace.Verdict)
+	HeldBack func(lag.Verdict)
 	// CheckStall, if set, is called about once a second with the longest time for which a thread of
 	// QEMU has waited in the kernel without being woken. It returns why this host's disk counts as
 	// hung, or "".

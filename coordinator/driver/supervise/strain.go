@@ -12,7 +12,7 @@ import (
 // or a slow disk. Such a host is called sick. Package pace judges the other host.
 //
 // A "look" is one reading of QEMU's usage. The lag is the sum that package pace keeps of the VM's
-// waits for the other host, and pace.MostLag is the lag at which that host counts as too slow. The
+// waits for the other host, and lag.MostLag is the lag at which that host counts as too slow. The
 // pair machine acts on the verdicts (coordinator/pair/sick.go). A protected VM leaves a sick
 // primary's host only if the secondary is the faster copy (Verdict.IsOvertaken).
 
@@ -65,8 +65,8 @@ type strain struct {
 	owed      time.Duration
 	isStopped bool // QEMU was stopped at the last look that added to processor
 
-	session                      pace.Session // at the last look
-	secondaryFirst, primaryFirst float64      // recent answers that each copy had first
+	session                      lag.Session // at the last look
+	secondaryFirst, primaryFirst float64     // recent answers that each copy had first
 }
 
 // addUsage adds the waits of one look to the sums for the processor and the disk.
@@ -87,7 +87,7 @@ func (s *strain) addUsage(u usage) {
 	// Requests overlap, so their total time counts for at most the span. But if a single one took
 	// longer on average, the rest of that time is owed to the next looks.
 	if u.disk.requests > 0 {
-		s.owed = max(min(u.disk.took, span), min(u.disk.took/time.Duration(u.disk.requests), pace.MostLag/2))
+		s.owed = max(min(u.disk.took, span), min(u.disk.took/time.Duration(u.disk.requests), lag.MostLag/2))
 	}
 	waited := min(s.owed, span)
 	s.owed -= waited
@@ -101,7 +101,7 @@ func (s *strain) addUsage(u usage) {
 }
 
 // addAnswers counts which copy has answered first. Older answers fade within ten seconds.
-func (s *strain) addAnswers(now pace.Session) {
+func (s *strain) addAnswers(now lag.Session) {
 	if now.Name != s.session.Name {
 		s.session, s.secondaryFirst, s.primaryFirst = now, 0, 0
 	}
@@ -112,8 +112,8 @@ func (s *strain) addAnswers(now pace.Session) {
 }
 
 // findSickness returns which part of this host holds the VM back. isDispensable selects the shorter
-// limit, secondaryStrain. lag is that of the other host.
-func (s *strain) findSickness(isDispensable bool, lag time.Duration) pace.Verdict {
+// limit, secondaryStrain. behind is that of the other host.
+func (s *strain) findSickness(isDispensable bool, behind time.Duration) lag.Verdict {
 	limit := primaryStrain
 	if isDispensable {
 		limit = secondaryStrain
@@ -124,10 +124,10 @@ func (s *strain) findSickness(isDispensable bool, lag time.Duration) pace.Verdic
 		if s.isStopped {
 			how = "QEMU is stopped most of the time"
 		}
-		isOvertaken := s.secondaryFirst >= max(leastFirst, firstRatio*s.primaryFirst) && lag < fasterLag
-		return pace.Verdict{Part: pace.OwnProcessor, Reason: "its processor is too slow: " + how, IsOvertaken: isOvertaken}
-	case s.disk >= pace.MostLag:
-		return pace.Verdict{Part: pace.OwnDisk, Reason: "its disk is too slow: the VM waits for it far longer than for a healthy one"}
+		isOvertaken := s.secondaryFirst >= max(leastFirst, firstRatio*s.primaryFirst) && behind < fasterLag
+		return lag.Verdict{Part: lag.OwnProcessor, Reason: "its processor is too slow: " + how, IsOvertaken: isOvertaken}
+	case s.disk >= lag.MostLag:
+		return lag.Verdict{Part: lag.OwnDisk, Reason: "its disk is too slow: the VM waits for it far longer than for a healthy one"}
 	}
-	return pace.Verdict{}
+	return lag.Verdict{}
 }

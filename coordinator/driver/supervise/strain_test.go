@@ -54,26 +54,26 @@ func TestSickHost(t *testing.T) {
 func TestOnlyAFasterSecondaryOvertakes(t *testing.T) {
 	for name, c := range map[string]struct {
 		secondary, primary uint64 // answers a second that each has first
-		turn               pace.Turn
+		turn               lag.Turn
 		want               bool
 	}{
-		"it answers first":            {2, 0, pace.NoCheckpoint, true},
-		"both are alike":              {2, 2, pace.NoCheckpoint, false},
-		"nobody asks":                 {0, 0, pace.NoCheckpoint, false},
-		"checkpoints wait for it too": {2, 0, pace.OtherTurn, false},
+		"it answers first":            {2, 0, lag.NoCheckpoint, true},
+		"both are alike":              {2, 2, lag.NoCheckpoint, false},
+		"nobody asks":                 {0, 0, lag.NoCheckpoint, false},
+		"checkpoints wait for it too": {2, 0, lag.OtherTurn, false},
 	} {
 		var j HangJudge
 		for second := range uint64(30) {
 			for look := range strainLook / HangLook {
 				v := vitals{Answered: true,
-					Session: pace.Session{Name: "s", Checkpoints: 1, Turn: c.turn, SecondaryFirst: second * c.secondary, PrimaryFirst: second * c.primary}}
+					Session: lag.Session{Name: "s", Checkpoints: 1, Turn: c.turn, SecondaryFirst: second * c.secondary, PrimaryFirst: second * c.primary}}
 				if look == 0 {
 					v.usage = usage{span: strainLook, queued: strainLook}
 				}
 				j.Look(time.Duration(second)*time.Second+look*HangLook, v)
 			}
 		}
-		if j.verdict.Part != pace.OwnProcessor || j.verdict.IsOvertaken != c.want {
+		if j.verdict.Part != lag.OwnProcessor || j.verdict.IsOvertaken != c.want {
 			t.Errorf("%s: %+v", name, j.verdict)
 		}
 	}

@@ -65,13 +65,13 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 
 // paceError means that a part holds the VM back. The status and the log get the whole text. The
 // pair machine gets only the verdict, because it names the host itself.
-type paceError struct{ pace.Verdict }
+type paceError struct{ lag.Verdict }
 
 func (e *paceError) Error() string {
 	switch e.Part {
-	case pace.OtherDisk:
+	case lag.OtherDisk:
 		return "the other host's disk: " + e.Reason
-	case pace.OtherQEMU:
+	case lag.OtherQEMU:
 		return "QEMU on the other host: " + e.Reason
 	}
 	return "this host: " + e.Reason
@@ -94,7 +94,7 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	var v vitals
 	// The turn says which of the two QEMUs a checkpoint is waiting for. With EitherTurn the driver
 	// does not know, and only the state of this QEMU's threads can tell.
-	isTurnUnknown := awaits.Session.Turn == pace.EitherTurn
+	isTurnUnknown := awaits.Session.Turn == lag.EitherTurn
 	if isTurnUnknown {
 		v, _ = ReadProcess(w.vm.PID())
 	}

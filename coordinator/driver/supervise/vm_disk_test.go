@@ -29,8 +29,8 @@ func TestPeerDiskHangs(t *testing.T) {
 		defer s.Close()
 		waits := func() (bool, Awaits) { return false, Awaits{Request: 7} }
 		got := make(chan string, 1)
-		heldBack := func(v pace.Verdict) {
-			if v.Part != pace.OtherDisk {
+		heldBack := func(v lag.Verdict) {
+			if v.Part != lag.OtherDisk {
 				t.Errorf("the disk is not blamed: %+v", v)
 			}
 			got <- v.Reason

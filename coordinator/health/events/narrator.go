@@ -27,7 +27,7 @@ type Narrator struct {
 	HasLeft func(host string) bool
 
 	role    pair.Role      // before the current step
-	record  arbiter.Record // the ownership record before the current step
+	record  witness.Record // the ownership record before the current step
 	deleted bool           // the VM was deleted before the current step
 
 	protection
@@ -355,7 +355,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	_, poweredOff := ev.(pair.VMShutdown)
 	switch kill := pair.FindKill(reason); {
 	// IsReleased needs an ownership record, so it gets the one that will be stored.
-	case pair.IsReleased(arbiter.Record{Speaker: n.Self, Ended: true, Reason: reason}):
+	case pair.IsReleased(witness.Record{Speaker: n.Self, Ended: true, Reason: reason}):
 		f.Kind = timeline.Released
 	case kill == pair.KilledLate:
 		f.Cause = timeline.KilledLate

@@ -16,7 +16,7 @@ import (
 type testSite struct {
 	t      *testing.T
 	hosts  map[string]*testHost
-	record arbiter.Record
+	record witness.Record
 	now    time.Duration
 	queue  []func()
 	kinds  []timeline.Kind

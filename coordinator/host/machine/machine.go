@@ -1,7 +1,7 @@
-// Package guest derives a virtual machine from a VM's configuration: QEMU's settings, the disks,
+// Package machine derives a virtual machine from a VM's configuration: QEMU's settings, the disks,
 // the firmware, and the memory and processors. It also checks that two machines are alike: those of
 // two hosts by a fingerprint, and that of a running VM which is to be adopted by a full comparison.
-package guest
+package machine
 
 import (
 	"slices"

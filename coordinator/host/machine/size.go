@@ -1,4 +1,4 @@
-package guest
+package machine
 
 // This file has the rules for how much memory and how many processors a VM gets when the hosts'
 // configurations differ. sizes.go applies them to a running colod.

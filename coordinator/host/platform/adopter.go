@@ -16,7 +16,7 @@ type Adopter interface {
 	CleanPaths(p *config.Pair) error
 	// InspectVM inspects the QEMU behind a monitor socket, and also returns the machine that the
 	// VM's configuration produces.
-	InspectVM(ctx context.Context, p *config.Pair, monitor string) (*guest.Running, *qmp.Machine, error)
+	InspectVM(ctx context.Context, p *config.Pair, monitor string) (*machine.Running, *qmp.Machine, error)
 	// ClaimVM registers that QEMU in the run directory dir, so that colod manages it.
 	ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (VM, error)
 }

@@ -20,7 +20,7 @@ func CheckCopy(p *config.Pair, stateDir string, cds, data []int64) []Problem {
 	rest.CDROMs = nil
 	_, all := CheckFiles(&rest)
 	all = append(all, checkNewCards(new(config.Pair), p)...)
-	if _, err := guest.FindFirmware(p, stateDir); err != nil {
+	if _, err := machine.FindFirmware(p, stateDir); err != nil {
 		all = append(all, describeFirmwareError(err))
 	}
 	for i, path := range p.CDROMs {

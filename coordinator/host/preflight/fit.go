@@ -100,7 +100,7 @@ func (h Host) CheckMachine(ctx context.Context, p *config.Pair) (all []Problem) 
 	}
 	// QEMU is tried without the missing files, so that all mistakes are reported at once.
 	rest, all := CheckFiles(p)
-	firmware, err := guest.FindFirmware(p, h.StateDir)
+	firmware, err := machine.FindFirmware(p, h.StateDir)
 	if err != nil {
 		all = append(all, describeFirmwareError(err))
 	}

@@ -55,7 +55,7 @@ func (h Host) launchPaused(ctx context.Context, p *config.Pair, accel qmp.Accel,
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	c := guest.VMConfig(p, dir, accel)
+	c := machine.VMConfig(p, dir, accel)
 	if firmware != nil { // QEMU writes to the variables
 		c.Firmware = &qmp.Firmware{Code: firmware.Code, Variables: filepath.Join(dir, "variables.fd")}
 		empty, err := os.ReadFile(firmware.Variables)
@@ -63,7 +63,7 @@ func (h Host) launchPaused(ctx context.Context, p *config.Pair, accel qmp.Accel,
 			return nil, err
 		}
 	}
-	c.Args = slices.Concat([]string{"-S"}, unplugCards(c.NICArgs()), emptyDisks(guest.Disks(p, h.StateDir)), omitHostResources(c.Args))
+	c.Args = slices.Concat([]string{"-S"}, unplugCards(c.NICArgs()), emptyDisks(machine.Disks(p, h.StateDir)), omitHostResources(c.Args))
 	c.Name, c.Tap, c.MoreNICs, c.StartTimeout = "trial", "", nil, trialTimeout
 	vm, err := qmp.Launch(ctx, c, false)
 	if err != nil {

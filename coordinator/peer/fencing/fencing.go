@@ -30,7 +30,7 @@ var ErrSpared = errors.New("colod does not run the command")
 // Gate decides whether this host's fencing commands may run. It is safe for concurrent use.
 type Gate struct {
 	ListVMs    func(host string) []string // returns the VMs that the host may have
-	ReadRecord func(ctx context.Context, vm string) (arbiter.Record, error)
+	ReadRecord func(ctx context.Context, vm string) (witness.Record, error)
 
 	checks, commands singleflight.Group
 }
@@ -72,7 +72,7 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 }
 
 // isNamed reports whether, by the ownership record, the host may still run a copy of the VM.
-func isNamed(r arbiter.Record, host string) bool {
+func isNamed(r witness.Record, host string) bool {
 	if r.Ended { // a VM that colod has released keeps running
 		return r.Speaker == host && pair.IsReleased(r)
 	}

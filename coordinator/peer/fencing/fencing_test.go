@@ -15,35 +15,35 @@ import (
 
 var vms = []string{"g", "h", "i"}
 
-func newGate(read func(vm string) (arbiter.Record, error)) *Gate {
+func newGate(read func(vm string) (witness.Record, error)) *Gate {
 	return &Gate{
 		ListVMs:    func(string) []string { return vms },
-		ReadRecord: func(_ context.Context, vm string) (arbiter.Record, error) { return read(vm) },
+		ReadRecord: func(_ context.Context, vm string) (witness.Record, error) { return read(vm) },
 	}
 }
 
 func TestWhatSparesAHost(t *testing.T) {
 	for name, c := range map[string]struct {
-		last     arbiter.Record
+		last     witness.Record
 		err      error
 		isFenced bool
 	}{
 		"a VM that has never run": {isFenced: true},
-		"a VM of other hosts":     {arbiter.Record{Speaker: "a", Standby: "c"}, nil, true},
-		"a stopped VM":            {arbiter.Record{Speaker: "b", Ended: true}, nil, true},
-		"an unprotected VM":       {last: arbiter.Record{Speaker: "b"}},
-		"a released VM":           {last: arbiter.Record{Speaker: "b", Ended: true, Reason: pair.ReleasedOn("b")}},
-		"an unclaimed primary":    {last: arbiter.Record{Speaker: "b", Standby: "a"}},
-		"an unclaimed secondary":  {last: arbiter.Record{Speaker: "c", Standby: "b"}},
+		"a VM of other hosts":     {witness.Record{Speaker: "a", Standby: "c"}, nil, true},
+		"a stopped VM":            {witness.Record{Speaker: "b", Ended: true}, nil, true},
+		"an unprotected VM":       {last: witness.Record{Speaker: "b"}},
+		"a released VM":           {last: witness.Record{Speaker: "b", Ended: true, Reason: pair.ReleasedOn("b")}},
+		"an unclaimed primary":    {last: witness.Record{Speaker: "b", Standby: "a"}},
+		"an unclaimed secondary":  {last: witness.Record{Speaker: "c", Standby: "b"}},
 		"no witness":              {err: errors.New("no answer")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			hasRun := false
-			err := newGate(func(vm string) (arbiter.Record, error) {
+			err := newGate(func(vm string) (witness.Record, error) {
 				if vm == "i" {
 					return c.last, c.err
 				}
-				return arbiter.Record{Speaker: "a"}, nil
+				return witness.Record{Speaker: "a"}, nil
 			}).Pass(t.Context(), "b", nil, func() error { hasRun = true; return nil })
 			if isSpared := !c.isFenced && c.err == nil; hasRun != c.isFenced || errors.Is(err, ErrSpared) != isSpared || (err == nil) != c.isFenced {
 				t.Errorf("%s: fenced %t, %v", name, hasRun, err)
@@ -63,11 +63,11 @@ func TestOnlyTheWinnerOfAllFences(t *testing.T) {
 			var wins, commands [2]chan bool
 			for i, host := range hosts {
 				wins[i], commands[i] = make(chan bool, len(vms)), make(chan bool, len(vms))
-				g := newGate(func(vm string) (arbiter.Record, error) {
+				g := newGate(func(vm string) (witness.Record, error) {
 					if winner, isWon := winners.Load(vm); isWon {
-						return arbiter.Record{Speaker: winner.(string)}, nil
+						return witness.Record{Speaker: winner.(string)}, nil
 					}
-					return arbiter.Record{Speaker: "a", Standby: "b"}, nil
+					return witness.Record{Speaker: "a", Standby: "b"}, nil
 				})
 				for _, vm := range vms {
 					delay := time.Duration(random.Int64N(int64(2 * time.Second)))

@@ -65,7 +65,7 @@ func TestRevokedCertificate(t *testing.T) {
 	ca, err := certs.NewAuthority("test", time.Hour)
 	must.OK(t, err)
 	token, line := makeToken(t, "alice", Read)
-	revoked := tokensFile(t, line, settings.NameRevocation("alice")+" revoked", settings.NameRevocation("Jörg M/2")+" revoked")
+	revoked := tokensFile(t, line, site.NameRevocation("alice")+" revoked", site.NameRevocation("Jörg M/2")+" revoked")
 	for _, tt := range []struct {
 		site string
 		r    *http.Request

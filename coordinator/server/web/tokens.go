@@ -49,7 +49,7 @@ func NewToken(name string, role Role) (token, line string, err error) {
 	}
 	token = tokenPrefix + base64.RawURLEncoding.EncodeToString(b[:])
 	sum := sha256.Sum256([]byte(token))
-	return token, settings.FormatTokenLine(name, role.String()+" "+hex.EncodeToString(sum[:])), nil
+	return token, site.FormatTokenLine(name, role.String()+" "+hex.EncodeToString(sum[:])), nil
 }
 
 // AddEnd returns the line of a token that expires at end.
@@ -74,7 +74,7 @@ type token struct {
 }
 
 // parseTokens reads a file of tokens: one a line, "NAME ROLE HASH [END]", or a revocation; empty
-// lines and those that begin with # are passed over, except for settings.MetricsMark.
+// lines and those that begin with # are passed over, except for site.MetricsMark.
 func parseTokens(path string, data []byte) ([]token, error) {
 	data, err := usertext.Decode(data)
 	if data == nil && err != nil {
@@ -86,11 +86,11 @@ func parseTokens(path string, data []byte) ([]token, error) {
 		n++
 		f := strings.Fields(line)
 		switch {
-		case (len(f) == 4 || len(f) == 5) && f[0] == settings.MetricsMark && f[2] == metricsOnly.String():
+		case (len(f) == 4 || len(f) == 5) && f[0] == site.MetricsMark && f[2] == metricsOnly.String():
 			f = f[1:]
 		case len(f) == 0 || f[0][0] == '#':
 			continue
-		case len(f) == 2 && strings.HasPrefix(f[0], settings.CertificateMark) && f[1] == settings.Revoked:
+		case len(f) == 2 && strings.HasPrefix(f[0], site.CertificateMark) && f[1] == site.Revoked:
 			all = append(all, token{id: Identity{Name: f[0]}})
 			continue
 		case len(f) != 3 && len(f) != 4:
@@ -147,8 +147,8 @@ func OpenTokens(path string) (*Tokens, error) {
 
 // NewTokens returns the tokens of this host's file, whose path may be empty, and of the site's
 // file, which may be missing. It reads neither file yet.
-func NewTokens(own, site string) *Tokens {
-	return &Tokens{own: tokenFile{path: own}, site: tokenFile{path: site, optional: true}}
+func NewTokens(own, siteID string) *Tokens {
+	return &Tokens{own: tokenFile{path: own}, site: tokenFile{path: siteID, optional: true}}
 }
 
 // refresh reads the file if it has changed. A file with a mistake has no tokens.
@@ -236,7 +236,7 @@ func (t *Tokens) ListEnds() map[string]time.Time {
 func (t *Tokens) explainRevoked(client string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	name := settings.NameRevocation(client)
+	name := site.NameRevocation(client)
 	switch {
 	case slices.ContainsFunc(t.readAll(), func(k token) bool { return k.id.Name == name }):
 		return fmt.Sprintf("all certificates with the name %q are revoked: use a token, or a certificate with another name", client)

@@ -1,4 +1,4 @@
-package witness
+package witnessmove
 
 import (
 	"crypto/rand"

@@ -1,4 +1,4 @@
-package witness
+package witnessmove
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 )
 
 func reportGeneration(id string, generation uint64) Report {
-	return Report{Arbiter: id, Records: []arbiter.Record{{Pair: "g", Generation: generation, Speaker: "b"}}}
+	return Report{Arbiter: id, Records: []witness.Record{{Pair: "g", Generation: generation, Speaker: "b"}}}
 }
 
 // lateSite has a host b that wins a swap at the old witness between the first question and its

@@ -82,7 +82,7 @@ func (n *node) dial(ctx context.Context, addr string, dial func(ctx context.Cont
 func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string) *Arbiter {
 	t.Helper()
 	return c.right.open(t, func(cfg *Config) {
-		cfg.Endpoints, cfg.Kept = endpoints, arbiter.Kept(kept)
+		cfg.Endpoints, cfg.Kept = endpoints, witness.Kept(kept)
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 			if strings.HasSuffix(addr, ":3379") {
 				return n.dial(ctx, addr, c.wrong.NS.Dial)
@@ -94,8 +94,8 @@ func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string)
 
 func claim(a *Arbiter, node string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := a.Swap(ctx, arbiter.Record{}, record("p", 1, node, ""))
-		if errors.Is(err, arbiter.ErrLost) || errors.Is(err, arbiter.ErrUnknown) {
+		_, err := a.Swap(ctx, witness.Record{}, record("p", 1, node, ""))
+		if errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
 			return errors.New("decided by a cluster that is not the arbiter")
 		}
 		return err
@@ -143,7 +143,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 	a := c.open(t, &n, kept, list...)
 	refusedWith(t, "only the wrong one is reached", claim(a, "a"), "more than half")
 	n.reach("3379", "2389") // one of the right ones, which knows the other
-	won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	// Until the connections to all have been made some endpoints may be said to be silent.
 	for end := time.Now().Add(longEnough); ; time.Sleep(20 * time.Millisecond) {
 		n.reach("3379", "2389", "2379")
@@ -161,7 +161,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 		refusedWith(t, "read at the wrong one", func(ctx context.Context) error { _, err := x.Get(ctx, "p"); return err }, "remove "+kept)
 		refusedWith(t, "swap at the wrong one", func(ctx context.Context) error {
 			_, err := x.Swap(ctx, record("p", 1, "a", ""), record("p", 2, "a", "b"))
-			if errors.Is(err, arbiter.ErrLost) {
+			if errors.Is(err, witness.ErrLost) {
 				return errors.New("the other cluster has decided")
 			}
 			return err
@@ -182,7 +182,7 @@ func TestClusterOfABackup(t *testing.T) {
 	var n node
 	n.reach("2379", "3379")
 	a := c.open(t, &n, kept, c.right.Endpoints()...)
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", "b"))
+	r := won(t, a, witness.Record{}, record("p", 1, "a", "b"))
 	copyOf := c.open(t, &n, "", c.wrong.Endpoints()...)
 	for _, key := range []string{a.identityKey(), a.recordKey("p")} {
 		res, err := a.endpoints[0].kv.Get(within(t, longEnough), key)
@@ -200,7 +200,7 @@ func TestClusterOfABackup(t *testing.T) {
 func TestEmptiedCluster(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	if _, err := a.endpoints[0].kv.Delete(within(t, longEnough), a.identityKey()); err != nil {
 		t.Fatal(err)
 	}

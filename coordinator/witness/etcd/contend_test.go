@@ -24,7 +24,7 @@ func TestTwoContenders(t *testing.T) {
 	maybe := map[uint64][]string{}   // who was told that nobody knows
 	var unknown, lost, failed int
 	run := func(node string, a *Arbiter, rng *rand.Rand) {
-		cur := arbiter.Record{}
+		cur := witness.Record{}
 		for cur.Generation < generations {
 			next := record("p", cur.Generation+1, node, "")
 			limit := longEnough
@@ -39,21 +39,21 @@ func TestTwoContenders(t *testing.T) {
 			case err == nil:
 				winners[next.Generation] = append(winners[next.Generation], node)
 				cur = got
-			case errors.Is(err, arbiter.ErrLost):
+			case errors.Is(err, witness.ErrLost):
 				lost++
 				if got.Generation > next.Generation {
 					// Lost, or won and followed by the other's before the answer that came through.
 					maybe[next.Generation] = append(maybe[next.Generation], node)
 				}
 				cur = got
-			case errors.Is(err, arbiter.ErrUnknown):
+			case errors.Is(err, witness.ErrUnknown):
 				unknown++
 				maybe[next.Generation] = append(maybe[next.Generation], node)
 			default:
 				failed++
 			}
 			mu.Unlock()
-			if err != nil && !errors.Is(err, arbiter.ErrLost) {
+			if err != nil && !errors.Is(err, witness.ErrLost) {
 				// As the pair machine does: read, then decide.
 				ctx, cancel := context.WithTimeout(context.Background(), longEnough)
 				r, rerr := a.Get(ctx, "p")
@@ -106,7 +106,7 @@ func TestTwoContenders(t *testing.T) {
 func TestLeaderKilledInTheMiddleOfSwaps(t *testing.T) {
 	c := newCluster(t, 3)
 	a := c.open(t)
-	cur := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	cur := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	for round := range 3 {
 		victim := c.leader(t, a)
 		killed := make(chan error, 1)

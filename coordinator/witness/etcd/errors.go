@@ -25,7 +25,7 @@ type Error struct {
 	Op        string // what was to be done, such as "swap record of VM web"
 	Endpoints []EndpointError
 	// Unknown says that the swap may have been, or may still be, carried out. The error is then
-	// arbiter.ErrUnknown, too.
+	// witness.ErrUnknown, too.
 	Unknown bool
 
 	ended error // why it was given up before an answer: the context's error, or nil
@@ -35,7 +35,7 @@ func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString(e.Op)
 	if e.Unknown {
-		b.WriteString(": " + arbiter.ErrUnknown.Error())
+		b.WriteString(": " + witness.ErrUnknown.Error())
 	}
 	for i, ep := range e.Endpoints {
 		b.WriteString(map[bool]string{true: ": ", false: "; "}[i == 0])
@@ -47,12 +47,12 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Unwrap returns the endpoints' errors. It adds arbiter.ErrUnknown if the outcome is unknown, and
+// Unwrap returns the endpoints' errors. It adds witness.ErrUnknown if the outcome is unknown, and
 // the context's error if the caller has canceled.
 func (e *Error) Unwrap() []error {
 	var all []error
 	if e.Unknown {
-		all = append(all, arbiter.ErrUnknown)
+		all = append(all, witness.ErrUnknown)
 	}
 	if e.ended != nil && errors.Is(e.ended, context.Canceled) {
 		all = append(all, e.ended)
@@ -95,7 +95,7 @@ func (e *CorruptError) Error() string {
 // etcd was restored. The primary in the older record may not be the real primary.
 type WentBackError struct {
 	Pair      string
-	Seen, Now arbiter.Record
+	Seen, Now witness.Record
 }
 
 func (e *WentBackError) Error() string {

@@ -11,7 +11,7 @@
 // several endpoints and sent again after silence, because it can be applied only once, and whoever
 // reads the record later sees by the token whose swap that was. A swap whose answer is lost is
 // therefore decided by sending it again; only when nobody answers until the context's deadline is
-// its outcome unknown (arbiter.ErrUnknown).
+// its outcome unknown (witness.ErrUnknown).
 //
 // Requests go to the endpoint that answered last, and after a short silence to the others as well,
 // so a dead, frozen or unreachable member costs a fraction of a second. All reads are linearizable.
@@ -54,7 +54,7 @@ type Config struct {
 	Plain bool
 
 	// Kept is where the cluster's identity is kept: from then on this host uses no other cluster.
-	Kept arbiter.Kept
+	Kept witness.Kept
 
 	// Timeout bounds an operation whose context has no deadline; default 3 s.
 	Timeout time.Duration
@@ -122,14 +122,14 @@ type Arbiter struct {
 
 // state is a record as etcd holds it.
 type state struct {
-	record   arbiter.Record
+	record   witness.Record
 	raw      []byte // the key's value; nil = no key
 	revision int64  // the key's mod revision; 0 = no key
 	writer   string // token of the swap that wrote it
 }
 
 var (
-	_ arbiter.Arbiter   = (*Arbiter)(nil)
+	_ witness.Arbiter   = (*Arbiter)(nil)
 	_ registry.Registry = (*Arbiter)(nil)
 )
 

@@ -47,7 +47,7 @@ func parseIdentity(s string) (identity, error) {
 	return identity{token, n}, nil
 }
 
-// ID implements arbiter.Arbiter.
+// ID implements witness.Arbiter.
 func (a *Arbiter) ID() string {
 	if id := a.settled(); id.known() {
 		return id.String()

@@ -41,7 +41,7 @@ func TestHostVanishes(t *testing.T) {
 	a := c.open(t, func(cfg *Config) {
 		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return client.Dial(ctx, "tcp", addr) }
 	})
-	cur := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	cur := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	for round := range 2 {
 		gone := c.leader(t, a)
 		// the worst case: leader, and the one that would be asked first
@@ -76,7 +76,7 @@ func TestNothingIsLeft(t *testing.T) {
 		must.OK(t, err)
 		// Without a majority these fail in all ways.
 		_, _ = a.Get(within(t, 100*time.Millisecond), "p")
-		_, _ = a.Swap(within(t, 100*time.Millisecond), arbiter.Record{}, record("p", 1, "a", ""))
+		_, _ = a.Swap(within(t, 100*time.Millisecond), witness.Record{}, record("p", 1, "a", ""))
 		_ = a.checkParts(within(t, 100*time.Millisecond))
 		if err := a.Close(); err != nil {
 			t.Error(err)

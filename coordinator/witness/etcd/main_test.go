@@ -109,12 +109,12 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 const longEnough = 30 * time.Second
 
-func record(pair string, generation uint64, speaker, standby string) arbiter.Record {
-	return arbiter.Record{Pair: pair, Generation: generation, Speaker: speaker, Standby: standby, Reason: fmt.Sprintf("generation %d", generation)}
+func record(pair string, generation uint64, speaker, standby string) witness.Record {
+	return witness.Record{Pair: pair, Generation: generation, Speaker: speaker, Standby: standby, Reason: fmt.Sprintf("generation %d", generation)}
 }
 
 // won makes a swap that has to be won.
-func won(t *testing.T, a *Arbiter, prev, next arbiter.Record) arbiter.Record {
+func won(t *testing.T, a *Arbiter, prev, next witness.Record) witness.Record {
 	t.Helper()
 	got, err := a.Swap(within(t, longEnough), prev, next)
 	must.OK(t, err)
@@ -124,7 +124,7 @@ func won(t *testing.T, a *Arbiter, prev, next arbiter.Record) arbiter.Record {
 	return got
 }
 
-func holds(t *testing.T, a *Arbiter, want arbiter.Record) {
+func holds(t *testing.T, a *Arbiter, want witness.Record) {
 	t.Helper()
 	got, err := a.Get(within(t, longEnough), want.Pair)
 	must.OK(t, err)

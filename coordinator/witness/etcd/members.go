@@ -25,21 +25,21 @@ import (
 // Parts returns a check for each member, for this host's certificate, and for the file that keeps
 // the cluster's identity. A cluster works with a majority of its members, so a failed member is
 // only a warning as long as Ready succeeds.
-func (a *Arbiter) Parts() []arbiter.Part {
-	var parts []arbiter.Part
+func (a *Arbiter) Parts() []witness.Part {
+	var parts []witness.Part
 	for _, e := range a.endpoints {
-		parts = append(parts, arbiter.Part{Name: e.place.getHost(), Check: func(ctx context.Context) error { return a.checkMember(ctx, e) }})
+		parts = append(parts, witness.Part{Name: e.place.getHost(), Check: func(ctx context.Context) error { return a.checkMember(ctx, e) }})
 	}
 	if a.files != nil {
-		parts = append(parts, arbiter.Part{Name: "certificate", Check: a.checkCertificate})
+		parts = append(parts, witness.Part{Name: "certificate", Check: a.checkCertificate})
 	}
 	if a.cfg.Kept != "" {
-		parts = append(parts, arbiter.Part{Name: "identity", Check: func(context.Context) error { return a.keep() }})
+		parts = append(parts, witness.Part{Name: "identity", Check: func(context.Context) error { return a.keep() }})
 	}
 	return parts
 }
 
-// CertificateEnds implements arbiter.Arbiter.
+// CertificateEnds implements witness.Arbiter.
 func (a *Arbiter) CertificateEnds() map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -51,7 +51,7 @@ func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 	}
 	never := clientv3.Compare(clientv3.ModRevision(a.identityKey()), "=", -1)
 	puts, gets := []clientv3.Op{}, []clientv3.Op{clientv3.OpGet(a.identityKey())}
-	before := map[string]arbiter.Record{}
+	before := map[string]witness.Record{}
 	for key, pair := range pairs {
 		puts, gets = append(puts, clientv3.OpPut(key, "")), append(gets, clientv3.OpGet(key))
 		known, _ := a.newest(pair)
@@ -92,10 +92,10 @@ func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 	return err
 }
 
-// notReady turns an error of Ready into an arbiter.NotReadyError, if a fix is known. Refused stays
+// notReady turns an error of Ready into an witness.NotReadyError, if a fix is known. Refused stays
 // set if etcd has answered with a refusal, and is cleared if answers are missing.
 func (a *Arbiter) notReady(err error) error {
-	n := &arbiter.NotReadyError{Err: err, Refused: true}
+	n := &witness.NotReadyError{Err: err, Refused: true}
 	var e *Error
 	switch {
 	case err == nil:

@@ -57,7 +57,7 @@ func revision(t *testing.T, a *Arbiter) int64 {
 func TestReadyChangesNothing(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	before := revision(t, a)
 	for range 10 {
 		for _, pairs := range [][]string{{"p", "without-record"}, {}} {
@@ -92,7 +92,7 @@ func TestReadyChangesNothing(t *testing.T) {
 func TestNotReady(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	root := c.open(t, func(cfg *Config) {
 		f := c.Identity(t, "root")
 		cfg.TLS = TLS{CA: f.CA, Cert: f.Cert, Key: f.Key}
@@ -121,7 +121,7 @@ func TestNotReady(t *testing.T) {
 		late := c.open(t)
 		holds(t, late, r)
 		becomes(t, kind.String()+", at a start", ready(late), want)
-		if _, err := a.Swap(within(t, longEnough), r, record("p", 2, "b", "")); err == nil || errors.Is(err, arbiter.ErrUnknown) {
+		if _, err := a.Swap(within(t, longEnough), r, record("p", 2, "b", "")); err == nil || errors.Is(err, witness.ErrUnknown) {
 			t.Errorf("%v: swap: %v", kind, err)
 		}
 		alarm(kind, pb.AlarmRequest_DEACTIVATE)
@@ -163,7 +163,7 @@ func TestNotReady(t *testing.T) {
 }
 
 func refused(err error) bool {
-	why := new(arbiter.NotReadyError)
+	why := new(witness.NotReadyError)
 	return errors.As(err, &why) && why.Refused
 }
 
@@ -199,7 +199,7 @@ func TestParts(t *testing.T) {
 		must.OK(t, err)
 	}
 	certificate(0)
-	kept := arbiter.Kept(filepath.Join(t.TempDir(), "arbiter.id"))
+	kept := witness.Kept(filepath.Join(t.TempDir(), "arbiter.id"))
 	becomes(t, "before the member was replaced", ready(c.open(t, func(cfg *Config) { cfg.TLS, cfg.Kept = own, kept })), "")
 	a := c.open(t, func(cfg *Config) { cfg.Endpoints, cfg.TLS, cfg.Kept = append(cfg.Endpoints, gone), own, kept })
 	parts := map[string]func(context.Context) error{}

@@ -17,7 +17,7 @@ import (
 const maxRecord = 16 << 10
 
 // envelope is the value of a record's key, readable with etcdctl. Its unknown fields are treated
-// like those of the record: see [arbiter.RecordFormat].
+// like those of the record: see [witness.RecordFormat].
 type envelope[R any] struct {
 	Format string `json:"format"`
 	Record R      `json:"record"`
@@ -25,10 +25,10 @@ type envelope[R any] struct {
 }
 
 // stored is an envelope whose record is decoded.
-type stored = envelope[arbiter.Record]
+type stored = envelope[witness.Record]
 
-func encodeRecord(r arbiter.Record, writer string) ([]byte, error) {
-	data, err := json.Marshal(stored{Format: arbiter.RecordFormat, Record: r, Writer: writer})
+func encodeRecord(r witness.Record, writer string) ([]byte, error) {
+	data, err := json.Marshal(stored{Format: witness.RecordFormat, Record: r, Writer: writer})
 	if err != nil {
 		return nil, fmt.Errorf("encode record: %w", err)
 	}
@@ -47,10 +47,10 @@ func decodeRecord(data []byte, pair string) (s stored, why string) {
 	if err := jsonv2.Unmarshal(data, &raw); err != nil {
 		return s, "it is not a record: " + err.Error()
 	}
-	if raw.Format != arbiter.RecordFormat {
-		return s, fmt.Sprintf("its format is %q, not %q: not a record, or of a newer colod", raw.Format, arbiter.RecordFormat)
+	if raw.Format != witness.RecordFormat {
+		return s, fmt.Sprintf("its format is %q, not %q: not a record, or of a newer colod", raw.Format, witness.RecordFormat)
 	}
-	r, err := arbiter.DecodeRecord(raw.Record, pair)
+	r, err := witness.DecodeRecord(raw.Record, pair)
 	if err != nil {
 		return s, err.Error()
 	}
@@ -62,9 +62,9 @@ func decodeRecord(data []byte, pair string) (s stored, why string) {
 }
 
 // checkSwap refuses a swap that no correct caller asks for.
-func checkSwap(prev, next arbiter.Record) error {
+func checkSwap(prev, next witness.Record) error {
 	if err := checkName("pair", next.Pair); err != nil {
 		return err
 	}
-	return arbiter.CheckSwap(prev, next)
+	return witness.CheckSwap(prev, next)
 }

@@ -176,7 +176,7 @@ func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
 	return err
 }
 
-// Remove deletes the ownership record of a VM. arbiter.Arbiter says when that is allowed.
+// Remove deletes the ownership record of a VM. witness.Arbiter says when that is allowed.
 func (a *Arbiter) Remove(ctx context.Context, pair string) error {
 	op := "remove record of VM " + pair
 	if err := checkName("pair", pair); err != nil {

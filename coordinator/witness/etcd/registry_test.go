@@ -49,8 +49,8 @@ func TestRegistry(t *testing.T) {
 	must.OK(t, a.RegisterNode(ctx, na))
 	nodes(na, nb)
 
-	rp := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
-	won(t, a, arbiter.Record{}, record("q", 1, "b", ""))
+	rp := won(t, a, witness.Record{}, record("p", 1, "a", ""))
+	won(t, a, witness.Record{}, record("q", 1, "b", ""))
 	va := registry.View{Pair: "p", Node: "a", State: "protected", Role: "speaker", Generation: 1, Protected: true, Since: now, Updated: now}
 	vb := registry.View{Pair: "p", Node: "b", State: "protected", Role: "secondary", Generation: 1, Since: now, Updated: now}
 	vo := registry.View{Pair: "only-seen", Node: "b", State: "idle", Since: now, Updated: now}
@@ -144,7 +144,7 @@ func TestForgetPair(t *testing.T) {
 	now := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
 	_, err := a.write(ctx, "store a description", a.specKey("p"), registry.Spec{Pair: "p"})
 	must.OK(t, err)
-	won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	for _, node := range []string{"a", "b"} {
 		must.OK(t, a.Publish(ctx, registry.View{Pair: "p", Node: node, State: "stopped", Since: now, Updated: now}))
 	}

@@ -160,7 +160,7 @@ func (c *Candidate) Reserve(ctx context.Context, token string) (err error) {
 
 // Fill writes the records and the reserved identity, all or nothing. It is no error if another
 // host has done that first.
-func (c *Candidate) Fill(ctx context.Context, records []arbiter.Record) error {
+func (c *Candidate) Fill(ctx context.Context, records []witness.Record) error {
 	const op = "write the ownership records to the new etcd"
 	if c.IsHeir() {
 		return nil
@@ -171,7 +171,7 @@ func (c *Candidate) Fill(ctx context.Context, records []arbiter.Record) error {
 		var puts []clientv3.Op
 		for _, r := range some {
 			value, err := encodeRecord(r, newToken())
-			if err = errors.Join(err, checkSwap(arbiter.Record{}, r)); err != nil {
+			if err = errors.Join(err, checkSwap(witness.Record{}, r)); err != nil {
 				return fmt.Errorf("%s: %w", op, err)
 			}
 			puts = append(puts, clientv3.OpPut(c.probe.recordKey(r.Pair), string(value)))
@@ -207,7 +207,7 @@ func (a *Arbiter) MoveTo(id string) error {
 }
 
 // Seen returns the newest record of each VM that etcd has shown since Open.
-func (a *Arbiter) Seen() (records []arbiter.Record) {
+func (a *Arbiter) Seen() (records []witness.Record) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, s := range a.seen {

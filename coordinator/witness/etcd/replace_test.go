@@ -16,7 +16,7 @@ import (
 // TestFill: a cluster with another number gets more records than one level of a transaction holds.
 func TestFill(t *testing.T) {
 	c := newCluster(t, 1)
-	kept := arbiter.Kept(filepath.Join(t.TempDir(), "arbiter.id"))
+	kept := witness.Kept(filepath.Join(t.TempDir(), "arbiter.id"))
 	must.OK(t, kept.Write("former-1"))
 	a := c.open(t, func(c *Config) { c.Kept = kept })
 	ctx := within(t, time.Minute)
@@ -34,7 +34,7 @@ func TestFill(t *testing.T) {
 		t.Fatalf("before the records are there: %v, %v", r, err)
 	}
 
-	var records []arbiter.Record
+	var records []witness.Record
 	for i := range 300 {
 		records = append(records, record(fmt.Sprint("g", i), 7, "a", "b"))
 	}
@@ -76,7 +76,7 @@ func TestLateAnswerOfFormerCluster(t *testing.T) {
 			return tellingConn{conn, sent}, err
 		}
 	})
-	known := won(t, a, arbiter.Record{}, record("g", 1, "a", "b"))
+	known := won(t, a, witness.Record{}, record("g", 1, "a", "b"))
 	from := a.settled()
 	must.OK(t, c.Pause(0))
 	<-sent // of the first swap
@@ -88,7 +88,7 @@ func TestLateAnswerOfFormerCluster(t *testing.T) {
 	}()
 	<-sent
 	must.OK(t, errors.Join(a.MoveTo(identity{"next", from.cluster}.String()), c.Continue(0)))
-	if err := <-result; !errors.Is(err, arbiter.ErrUnknown) {
+	if err := <-result; !errors.Is(err, witness.ErrUnknown) {
 		t.Errorf("swap: %v", err)
 	}
 	if seen := a.Seen(); len(seen) != 1 || seen[0] != known {

@@ -11,7 +11,7 @@ import (
 
 func (a *Arbiter) signKey(from, to string) string { return a.cfg.Prefix + "/signs/" + from + "/" + to }
 
-// ExchangeSigns implements arbiter.Arbiter. It writes the sign of life of host from for host to, and
+// ExchangeSigns implements witness.Arbiter. It writes the sign of life of host from for host to, and
 // returns the last sign in the opposite direction, or nil if there is none.
 func (a *Arbiter) ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error) {
 	theirs, _, err := a.writeAndRead(ctx, a.signKey(to, from), nil, clientv3.OpPut(a.signKey(from, to), string(sign)))

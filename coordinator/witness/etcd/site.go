@@ -12,17 +12,17 @@ import (
 // This file stores the site's description, which has the settings that all hosts share, in one key.
 // This package does not interpret the bytes.
 
-var _ arbiter.SiteKeeper = (*Arbiter)(nil)
+var _ witness.SiteKeeper = (*Arbiter)(nil)
 
 func (a *Arbiter) siteKey() string { return a.cfg.Prefix + "/site" }
 
-// ReadSite implements arbiter.SiteKeeper.
+// ReadSite implements witness.SiteKeeper.
 func (a *Arbiter) ReadSite(ctx context.Context) ([]byte, error) {
 	now, _, err := a.writeAndRead(ctx, a.siteKey(), nil)
 	return now, named("read the description of the site", false, err)
 }
 
-// SwapSite implements arbiter.SiteKeeper.
+// SwapSite implements witness.SiteKeeper.
 func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
 	unchanged := clientv3.Compare(clientv3.Value(a.siteKey()), "=", string(prev))
 	if len(prev) == 0 {

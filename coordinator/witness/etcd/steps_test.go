@@ -19,17 +19,17 @@ func TestEtcdComparesEachSwap(t *testing.T) {
 	c := newCluster(t, 1)
 	a, b := c.open(t), c.open(t)
 	ctx := within(t, longEnough)
-	lost := func(what string, prev, next, holder arbiter.Record) {
+	lost := func(what string, prev, next, holder witness.Record) {
 		t.Helper()
-		if got, err := a.Swap(ctx, prev, next); !errors.Is(err, arbiter.ErrLost) || got != holder {
+		if got, err := a.Swap(ctx, prev, next); !errors.Is(err, witness.ErrLost) || got != holder {
 			t.Fatalf("%s: %v, %v", what, got, err)
 		}
 		holds(t, b, holder)
 	}
 	_, err := a.Get(ctx, "p")
 	must.OK(t, err)
-	first := won(t, b, arbiter.Record{}, record("p", 1, "b", ""))
-	lost("two first records", arbiter.Record{}, record("p", 1, "a", ""), first)
+	first := won(t, b, witness.Record{}, record("p", 1, "b", ""))
+	lost("two first records", witness.Record{}, record("p", 1, "a", ""), first)
 
 	second := won(t, b, first, record("p", 2, "b", "a"))
 	lost("the same record by another writer", first, second, second)
@@ -70,7 +70,7 @@ func (w watchedTxn) Then(ops ...clientv3.Op) clientv3.Txn {
 
 func TestRecordIsReadFromTheQuorum(t *testing.T) {
 	a := newCluster(t, 1).open(t)
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	w := watchedKV{a.endpoints[0].kv, new(atomic.Int32), new(atomic.Int32)}
 	a.endpoints[0].kv = w
 	if holds(t, a, r); w.reads.Load() == 0 || w.local.Load() > 0 {
@@ -85,8 +85,8 @@ func TestOnlyAnEmptyClusterIsFilled(t *testing.T) {
 	must.OK(t, err)
 	defer heir.Close()
 	must.OK(t, heir.Reserve(ctx, "heir"))
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
-	if err := heir.Fill(ctx, []arbiter.Record{record("p", 7, "b", "")}); !errors.Is(err, errOccupied) {
+	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
+	if err := heir.Fill(ctx, []witness.Record{record("p", 7, "b", "")}); !errors.Is(err, errOccupied) {
 		t.Fatalf("a cluster that is in use is filled: %v", err)
 	}
 	holds(t, a, r)

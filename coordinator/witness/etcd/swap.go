@@ -17,17 +17,17 @@ import (
 // put.
 
 // Get reads the record of a VM.
-func (a *Arbiter) Get(ctx context.Context, pair string) (arbiter.Record, error) {
+func (a *Arbiter) Get(ctx context.Context, pair string) (witness.Record, error) {
 	s, err := a.get(ctx, pair)
 	return s.record, named("read record of VM "+pair, false, err)
 }
 
 // Swap replaces the record of a VM. See the package's comment for what happens to a swap whose
 // answer is lost.
-func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.Record, error) {
+func (a *Arbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	op := "swap record of VM " + next.Pair
 	if err := checkSwap(prev, next); err != nil {
-		return arbiter.Record{}, fmt.Errorf("%s: %w", op, err)
+		return witness.Record{}, fmt.Errorf("%s: %w", op, err)
 	}
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
@@ -37,25 +37,25 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next arbiter.Record) (arbiter.
 	if !ok || base.record != prev {
 		var err error
 		if base, err = a.get(ctx, next.Pair); err != nil {
-			return arbiter.Record{}, named(op, false, err)
+			return witness.Record{}, named(op, false, err)
 		}
 	}
 	unknown := false
 	for {
 		if base.record != prev {
-			return base.record, arbiter.ErrLost
+			return base.record, witness.ErrLost
 		}
 		// The token is stored with the record. If etcd has it afterwards, this swap has won.
 		writer := newToken()
 		value, err := encodeRecord(next, writer)
 		if err != nil {
-			return arbiter.Record{}, fmt.Errorf("%s: %w", op, err)
+			return witness.Record{}, fmt.Errorf("%s: %w", op, err)
 		}
 		now, left, err := a.put(ctx, base, value, next.Pair)
 		unknown = unknown || left
 		switch {
 		case err != nil:
-			return arbiter.Record{}, named(op, unknown, err)
+			return witness.Record{}, named(op, unknown, err)
 		case now.writer == writer:
 			return next, nil
 		}
@@ -225,7 +225,7 @@ func named(op string, unknown bool, err error) error {
 		e.Op, e.Unknown = op, unknown
 		return e
 	case unknown:
-		return fmt.Errorf("%s: %w: %w", op, arbiter.ErrUnknown, err)
+		return fmt.Errorf("%s: %w: %w", op, witness.ErrUnknown, err)
 	}
 	return fmt.Errorf("%s: %w", op, err)
 }

@@ -27,26 +27,26 @@ func TestSwap(t *testing.T) {
 	if r, err := a.Get(ctx, "p"); err != nil || r.Exists() {
 		t.Fatalf("record before the first swap: %v, %v", r, err)
 	}
-	r1 := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r1 := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	holds(t, b, r1)
 
 	// Another one comes too late, whether it has seen the record or not.
 	for _, x := range []*Arbiter{b, c.open(t)} {
-		got, err := x.Swap(ctx, arbiter.Record{}, record("p", 1, "b", ""))
-		if !errors.Is(err, arbiter.ErrLost) || got != r1 {
+		got, err := x.Swap(ctx, witness.Record{}, record("p", 1, "b", ""))
+		if !errors.Is(err, witness.ErrLost) || got != r1 {
 			t.Fatalf("second creation: %v, %v", got, err)
 		}
 	}
 	r2 := won(t, a, r1, record("p", 2, "a", "b"))
 	r3 := won(t, b, r2, record("p", 3, "b", ""))
 	got, err := a.Swap(ctx, r2, record("p", 3, "a", "")) // its memory of the key is old
-	if !errors.Is(err, arbiter.ErrLost) || got != r3 {
+	if !errors.Is(err, witness.ErrLost) || got != r3 {
 		t.Fatalf("swap of a record that is no more: %v, %v", got, err)
 	}
 	// The whole record counts, not only its generation.
 	other := r3
 	other.Reason = "something else"
-	if got, err := a.Swap(ctx, other, record("p", 4, "a", "")); !errors.Is(err, arbiter.ErrLost) || got != r3 {
+	if got, err := a.Swap(ctx, other, record("p", 4, "a", "")); !errors.Is(err, witness.ErrLost) || got != r3 {
 		t.Fatalf("swap of a record that never was: %v, %v", got, err)
 	}
 	ended := record("p", 4, "b", "")
@@ -55,7 +55,7 @@ func TestSwap(t *testing.T) {
 	holds(t, a, ended)
 
 	// VMs and prefixes are kept apart.
-	won(t, a, arbiter.Record{}, record("q", 1, "b", ""))
+	won(t, a, witness.Record{}, record("q", 1, "b", ""))
 	x := c.open(t, func(cfg *Config) { cfg.Prefix = "/other" })
 	if r, err := x.Get(ctx, "p"); err != nil || r.Exists() {
 		t.Errorf("another prefix: %v, %v", r, err)
@@ -66,19 +66,19 @@ func TestSwap(t *testing.T) {
 func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	for name, tc := range map[string]struct{ prev, next arbiter.Record }{
+	for name, tc := range map[string]struct{ prev, next witness.Record }{
 		"lower generation":     {record("p", 2, "a", ""), record("p", 1, "b", "")},
 		"same generation":      {record("p", 1, "a", ""), record("p", 1, "b", "")},
-		"no speaker":           {arbiter.Record{}, record("p", 1, "", "")},
-		"speaker is standby":   {arbiter.Record{}, record("p", 1, "a", "a")},
+		"no speaker":           {witness.Record{}, record("p", 1, "", "")},
+		"speaker is standby":   {witness.Record{}, record("p", 1, "a", "a")},
 		"two VMs":              {record("p", 1, "a", ""), record("q", 2, "a", "")},
-		"name with a slash":    {arbiter.Record{}, record("p/q", 1, "a", "")},
-		"no name":              {arbiter.Record{}, record("", 1, "a", "")},
-		"more than a record":   {arbiter.Record{}, arbiter.Record{Pair: "p", Generation: 1, Speaker: "a", Reason: strings.Repeat("x", maxRecord)}},
-		"ended with a standby": {arbiter.Record{}, arbiter.Record{Pair: "p", Generation: 1, Speaker: "a", Standby: "b", Ended: true}},
+		"name with a slash":    {witness.Record{}, record("p/q", 1, "a", "")},
+		"no name":              {witness.Record{}, record("", 1, "a", "")},
+		"more than a record":   {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Speaker: "a", Reason: strings.Repeat("x", maxRecord)}},
+		"ended with a standby": {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Speaker: "a", Standby: "b", Ended: true}},
 	} {
 		_, err := a.Swap(within(t, longEnough), tc.prev, tc.next)
-		if err == nil || errors.Is(err, arbiter.ErrLost) || errors.Is(err, arbiter.ErrUnknown) {
+		if err == nil || errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	a, ctx := c.open(t), within(t, longEnough)
 	const value = `{"format":"colod-record-1","record":{"pair":"p","generation":7,"speaker":"a","standby":"b","ended":false,"reason":"",` +
 		`"added":[%d]},"writer":"w","more":{}}`
-	prev, next := arbiter.Record{Pair: "p", Generation: 7, Speaker: "a", Standby: "b"}, arbiter.Record{Pair: "p", Generation: 8, Speaker: "b"}
+	prev, next := witness.Record{Pair: "p", Generation: 7, Speaker: "a", Standby: "b"}, witness.Record{Pair: "p", Generation: 8, Speaker: "b"}
 	c.put(t, a, a.recordKey("p"), fmt.Sprintf(value, 1))
 	if got, err := a.Get(ctx, "p"); err != nil || got != prev {
 		t.Fatalf("read %v: %v", got, err)
@@ -120,7 +120,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	if got := string(res.Kvs[0].Value); got != want {
 		t.Errorf("the swap has written %s, want %s", got, want)
 	}
-	if got, err := a.Swap(ctx, prev, record("p", 8, "a", "")); !errors.Is(err, arbiter.ErrLost) || got != next {
+	if got, err := a.Swap(ctx, prev, record("p", 8, "a", "")); !errors.Is(err, witness.ErrLost) || got != next {
 		t.Errorf("the second swap of that record finds %v: %v", got, err)
 	}
 }
@@ -133,7 +133,7 @@ func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 	for name, tc := range map[string]struct{ value, want string }{
 		"not JSON":     {"hello", "not a record"},
 		"empty":        {"", "not a record"},
-		"newer format": {strings.Replace(string(good), arbiter.RecordFormat, "colod-record-2", 1), "newer colod"},
+		"newer format": {strings.Replace(string(good), witness.RecordFormat, "colod-record-2", 1), "newer colod"},
 		"cut short":    {string(good[:len(good)-5]), "not a record"},
 		"misspelled":   {strings.Replace(string(good), `"standby"`, `"stanby"`, 1), `lacks the field "standby"`},
 		"no record":    {`{"format":"colod-record-1","writer":"writer"}`, "not a record"},
@@ -149,8 +149,8 @@ func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 		if !errors.As(err, &corrupt) || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), "/colod/pairs/p/record") {
 			t.Errorf("%s: %v, want %q", name, err, tc.want)
 		}
-		_, err = a.Swap(within(t, longEnough), arbiter.Record{}, record("p", 1, "a", ""))
-		if !errors.As(err, &corrupt) || errors.Is(err, arbiter.ErrUnknown) {
+		_, err = a.Swap(within(t, longEnough), witness.Record{}, record("p", 1, "a", ""))
+		if !errors.As(err, &corrupt) || errors.Is(err, witness.ErrUnknown) {
 			t.Errorf("%s: swap: %v", name, err)
 		}
 		res, err := a.endpoints[0].kv.Get(within(t, longEnough), a.recordKey("p"))
@@ -165,7 +165,7 @@ func TestForeignValuesAreNeverOverwritten(t *testing.T) {
 func TestRecordThatWentBack(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	before := won(t, a, arbiter.Record{}, record("p", 1, "a", "b"))
+	before := won(t, a, witness.Record{}, record("p", 1, "a", "b"))
 	res, err := a.endpoints[0].kv.Get(within(t, longEnough), a.recordKey("p"))
 	must.OK(t, err)
 	newest := won(t, a, before, record("p", 2, "b", ""))
@@ -212,7 +212,7 @@ func TestRecordThatWentBack(t *testing.T) {
 func TestSameRecordWrittenAgain(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	r1 := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r1 := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	same, err := encodeRecord(r1, "hand")
 	must.OK(t, err)
 	c.put(t, a, a.recordKey("p"), string(same))
@@ -222,7 +222,7 @@ func TestSameRecordWrittenAgain(t *testing.T) {
 func TestUnansweredSwapIsDecidedByTheNextMember(t *testing.T) {
 	c := newCluster(t, 3)
 	a := c.open(t)
-	r1 := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r1 := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	// The swap reaches a member, but its answer never comes back.
 	drop := &deaf{}
 	a = c.open(t, func(cfg *Config) { cfg.Dial = drop.dialer(cfg.Dial) })
@@ -240,14 +240,14 @@ func TestUnansweredSwapIsUnknown(t *testing.T) {
 	c := newCluster(t, 1)
 	drop := &deaf{}
 	a := c.open(t, func(cfg *Config) { cfg.Dial = drop.dialer(cfg.Dial) })
-	r1 := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r1 := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	drop.on(c.Endpoints()[0])
 	r2 := record("p", 2, "a", "b")
 	began := time.Now()
 	_, err := a.Swap(within(t, 2*time.Second), r1, r2)
 	t.Logf("after %v: %v", time.Since(began), err)
 	var e *Error
-	if !errors.Is(err, arbiter.ErrUnknown) || !errors.As(err, &e) || !e.Unknown {
+	if !errors.Is(err, witness.ErrUnknown) || !errors.As(err, &e) || !e.Unknown {
 		t.Fatalf("swap without answer: %v", err)
 	}
 	if !strings.Contains(err.Error(), c.Endpoints()[0]) || !strings.Contains(err.Error(), "no answer") {
@@ -257,7 +257,7 @@ func TestUnansweredSwapIsUnknown(t *testing.T) {
 	// It had been carried out.
 	holds(t, a, r2)
 	// And who asks for the same again learns that the record is no longer what it takes it for.
-	if got, err := a.Swap(within(t, longEnough), r1, r2); !errors.Is(err, arbiter.ErrLost) || got != r2 {
+	if got, err := a.Swap(within(t, longEnough), r1, r2); !errors.Is(err, witness.ErrLost) || got != r2 {
 		t.Errorf("the same swap again: %v, %v", got, err)
 	}
 }
@@ -265,11 +265,11 @@ func TestUnansweredSwapIsUnknown(t *testing.T) {
 func TestFrozenMember(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	r1 := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r1 := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	must.OK(t, c.Pause(0))
 	r2 := record("p", 2, "a", "b")
 	_, err := a.Swap(within(t, 4*time.Second), r1, r2)
-	if !errors.Is(err, arbiter.ErrUnknown) {
+	if !errors.Is(err, witness.ErrUnknown) {
 		t.Fatalf("swap at a frozen member: %v", err)
 	}
 	if _, err := a.Get(within(t, 2*time.Second), "p"); err == nil || !strings.Contains(err.Error(), "frozen") {
@@ -295,7 +295,7 @@ func TestFrozenMember(t *testing.T) {
 func TestFrozenMembersOfThree(t *testing.T) {
 	c := newCluster(t, 3)
 	a := c.open(t)
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	for i := range 3 {
 		// The one that is asked first, and after it the others.
 		must.OK(t, c.Pause(i))
@@ -310,7 +310,7 @@ func TestFrozenMembersOfThree(t *testing.T) {
 		must.OK(t, c.Pause(i))
 	}
 	_, err := a.Swap(within(t, 2*time.Second), r, record("p", r.Generation+1, "a", "b"))
-	if !errors.Is(err, arbiter.ErrUnknown) {
+	if !errors.Is(err, witness.ErrUnknown) {
 		t.Errorf("swap with one of three: %v", err)
 	}
 	for i := range 2 {
@@ -325,7 +325,7 @@ func TestFrozenMembersOfThree(t *testing.T) {
 func TestAwayAndBack(t *testing.T) {
 	c := newCluster(t, 1)
 	a := c.open(t)
-	r := won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	for i := range 3 {
 		must.OK(t, c.Stop(0))
 		_, err := a.Get(within(t, 3*time.Second), "p")
@@ -333,10 +333,10 @@ func TestAwayAndBack(t *testing.T) {
 			t.Errorf("read without etcd: %v", err)
 		}
 		_, err = a.Swap(within(t, time.Second), r, record("p", r.Generation+1, "b", ""))
-		if err == nil || errors.Is(err, arbiter.ErrLost) {
+		if err == nil || errors.Is(err, witness.ErrLost) {
 			t.Errorf("swap without etcd: %v", err)
 		}
-		if errors.Is(err, arbiter.ErrUnknown) {
+		if errors.Is(err, witness.ErrUnknown) {
 			t.Errorf("a swap that nothing listened to is called unknown: %v", err)
 		}
 		// While it is away, too, a witness can be opened.
@@ -404,17 +404,17 @@ func TestSwapsWhileSpaceEnds(t *testing.T) {
 	a := c.open(t, func(cfg *Config) { cfg.Hedge, cfg.Attempt = longEnough, longEnough })
 	reason := strings.Repeat("x", 6000)
 	const pairs = 64
-	var last, refused [pairs]arbiter.Record // last is what was won
+	var last, refused [pairs]witness.Record // last is what was won
 	var wg sync.WaitGroup
 	for i := range pairs {
 		wg.Go(func() {
 			for refused[i].Generation == 0 {
-				next := arbiter.Record{Pair: fmt.Sprintf("p%d", i), Generation: last[i].Generation + 1, Speaker: "a", Reason: reason}
+				next := witness.Record{Pair: fmt.Sprintf("p%d", i), Generation: last[i].Generation + 1, Speaker: "a", Reason: reason}
 				_, err := a.Swap(within(t, longEnough), last[i], next)
 				switch {
 				case err == nil:
 					last[i] = next
-				case errors.Is(err, rpctypes.ErrNoSpace) && !errors.Is(err, arbiter.ErrUnknown):
+				case errors.Is(err, rpctypes.ErrNoSpace) && !errors.Is(err, witness.ErrUnknown):
 					refused[i] = next
 				default:
 					t.Errorf("%v", err)

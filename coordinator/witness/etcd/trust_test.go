@@ -92,8 +92,8 @@ func TestMutualTLS(t *testing.T) {
 				return err
 			}, want)
 			refusedWith(t, what+": swap", func(ctx context.Context) error {
-				_, err := a.Swap(ctx, arbiter.Record{}, record("p", 1, "a", ""))
-				if errors.Is(err, arbiter.ErrUnknown) {
+				_, err := a.Swap(ctx, witness.Record{}, record("p", 1, "a", ""))
+				if errors.Is(err, witness.ErrUnknown) {
 					t.Errorf("%s: swap: %v", what, err)
 				}
 				return err
@@ -121,7 +121,7 @@ func TestMutualTLS(t *testing.T) {
 
 	// A certificate's name can stand for all members.
 	named := c.open(t, func(cfg *Config) { cfg.TLS.ServerName = "m1" })
-	won(t, named, arbiter.Record{}, record("p", 1, "a", ""))
+	won(t, named, witness.Record{}, record("p", 1, "a", ""))
 	holds(t, c.open(t), record("p", 1, "a", ""))
 }
 
@@ -216,7 +216,7 @@ func TestFilesReplaced(t *testing.T) {
 	replace(good.Cert, own.Cert)
 	refusedWith(t, "certificate without its key", get(a), "private key does not match")
 	replace(good.Key, own.Key)
-	won(t, a, arbiter.Record{}, record("p", 1, "a", ""))
+	won(t, a, witness.Record{}, record("p", 1, "a", ""))
 }
 
 // checkParts checks all parts at once, and returns what is wrong with them, joined.

@@ -73,7 +73,7 @@ type View struct {
 // Pair is a VM's ownership record together with its hosts' views.
 type Pair struct {
 	Name   string         `json:"name"`
-	Record arbiter.Record `json:"record"`           // does not exist if there is none yet
+	Record witness.Record `json:"record"`           // does not exist if there is none yet
 	Broken string         `json:"broken,omitempty"` // why the record cannot be read
 	Views  []View         `json:"views"`            // ordered by host
 }

@@ -356,7 +356,7 @@ var pages = []page{
 			{"etcd-move-not-kept", "TestFill", "new witness, step 3: the identity is written first",
 				"a.cfg.Kept.Write(id)", "error(nil)"},
 		}},
-		{"coordinator/site/witnessmove/witness.go", []fault{
+		{"coordinator/site/witnessmove/move.go", []fault{
 			{"accept-without-a-host", "TestRefusals", "new witness, step 1: each host must answer",
 				"force || len(s.missing) == 0", "true"},
 			{"accept-skips-named-hosts", "TestRefusals", "new witness, step 1: the hosts of a record are asked",
@@ -808,7 +808,7 @@ var pages = []page{
 			{"trial-opens-host-resources", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no socket or log of the running VM",
 				"omitHostResources(c.Args)", "c.Args"},
 			{"trial-opens-images", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no image",
-				"emptyDisks(guest.Disks(p, h.StateDir))", "guest.Disks(p, h.StateDir).Args(false)"},
+				"emptyDisks(machine.Disks(p, h.StateDir))", "machine.Disks(p, h.StateDir).Args(false)"},
 		}},
 		{"coordinator/roster/undo.go", []fault{
 			{"undo-under-running-vm", "TestNoUndoUnderARunningVM", "settings are undone only after a failed start",
@@ -824,7 +824,7 @@ var pages = []page{
 			{"restart-on-drained-host", "TestNoRestartOfAVMThatWouldStayOff", "no restart on a drained host",
 				"r.cfg.Node); err != nil", "r.cfg.Node); false"},
 			{"restart-without-witness", "TestNoRestartOfAVMThatWouldStayOff", "no restart without the witness",
-				"settings.Edit{}); err != nil", "settings.Edit{}); false"},
+				"site.Edit{}); err != nil", "site.Edit{}); false"},
 			{"restart-untried", "TestNoRestartOfAVMThatWouldStayOff", "the machine is tried before a restart",
 				"err = preflight.FindFault(r.checkMachine(ctx, next))", ""},
 			{"restart-without-image", "TestNoRestartOfAVMThatWouldStayOff", "no restart of a VM whose image was deleted",

@@ -46,7 +46,7 @@ func TestAllOmitsNoVM(t *testing.T) {
 	must.OK(t, err)
 	defer ln.Close()
 	go func() { _ = http.Serve(ln, mux) }()
-	r := Runner{Daemon: daemon.Socket(socket), Reporter: outcomeReporter{}}
+	r := Runner{Daemon: client.Socket(socket), Reporter: outcomeReporter{}}
 	all, err := r.TakeAll(t.Context(), Options{To: t.TempDir(), Keep: 1})
 	if err != nil || len(all) != 2 || all[0].Error != "" || !strings.Contains(all[1].Error, "backup db1: host c is not a host") {
 		t.Errorf("%+v, %v", all, err)

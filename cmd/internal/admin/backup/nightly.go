@@ -52,7 +52,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 // loadSettings also follows the links of backup.to, which the daemon leaves alone. The host's own
 // file may name any directory.
 func loadSettings(file string) (*config.Config, error) {
-	cfg, err := settings.LoadConfig(file)
+	cfg, err := site.LoadConfig(file)
 	if err != nil {
 		return nil, err
 	}

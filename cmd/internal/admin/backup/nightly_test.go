@@ -53,7 +53,7 @@ backup: {keep: 1, to: %s}
 	go server.Serve(listener)
 	defer server.Close()
 
-	r := Runner{Daemon: daemon.Socket(sock), Reporter: silentReporter{}}
+	r := Runner{Daemon: client.Socket(sock), Reporter: silentReporter{}}
 	_, err = r.TakeWanted(t.Context(), file, dir)
 	must.OK(t, err)
 	if _, err := os.Stat(filepath.Join(to, requestedDir, "web1")); err != nil {

@@ -46,7 +46,7 @@ type Reporter interface {
 
 // Runner makes the backups of this host's VMs, and reports the regular ones to its daemon.
 type Runner struct {
-	Daemon   daemon.Socket
+	Daemon   client.Socket
 	Reporter Reporter
 }
 
@@ -78,7 +78,7 @@ func (r *Runner) take(ctx context.Context, o Options) (*Result, error) {
 	case errors.Is(err, context.Canceled):
 		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
 	case err != nil:
-		return nil, daemon.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
+		return nil, client.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
 	}
 	return res, nil
 }
@@ -192,7 +192,7 @@ func (r *Runner) isStoppedElsewhere(ctx context.Context, name string) bool {
 
 // report tells this host how a regular backup has ended, also one that was interrupted.
 func (r *Runner) report(ctx context.Context, o Options, res *Result, failure error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), daemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), client.AnswerTimeout)
 	defer cancel()
 	defer r.note(ctx, o, res, failure)
 	if filepath.Base(o.To) == requestedDir { // the alerts are about the nightly backups

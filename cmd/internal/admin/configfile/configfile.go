@@ -53,7 +53,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	if err != nil {
 		return nil, err
 	}
-	left := settings.ListRemoved(was)
+	left := site.ListRemoved(was)
 	for _, name := range left { // the new guest may have their names, taps and paths
 		if old, err = config.RemovePair(file, old, name); err != nil {
 			return nil, err
@@ -111,7 +111,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 // checkGiven refuses the devices of VMs that the host has from other hosts. The file's own were
 // compared.
 func checkGiven(file *config.Config, p *config.Pair) error {
-	running, err := settings.LayOver(file)
+	running, err := site.LayOver(file)
 	if err != nil {
 		return nil // the daemon checks it when it has its settings again
 	}
@@ -166,7 +166,7 @@ func SaveSettings(file string) (change *Change, saved []string, err error) {
 		return nil, nil, fmt.Errorf("read configuration: %w", err)
 	}
 	defer unlock()
-	text, saved, unsaved := settings.FormatFile(file)
+	text, saved, unsaved := site.FormatFile(file)
 	if change = (&Change{File: file, Changed: len(saved) > 0}); change.Changed {
 		change.Backup, err = replaceFile(file, text)
 	}

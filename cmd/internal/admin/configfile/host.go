@@ -44,7 +44,7 @@ func Check(ctx context.Context, path string) (cfg *config.Config, warnings confi
 		}
 	}
 	if file, err := config.Parse(path, text); err == nil { // else its own mistakes come first
-		running, err := settings.LayOver(file)
+		running, err := site.LayOver(file)
 		if err != nil {
 			running = file
 		}

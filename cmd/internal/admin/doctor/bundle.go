@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
-	sitedaemon "colod/coordinator/client"
+	"colod/coordinator/client"
 	"colod/coordinator/config/policy"
 	"colod/coordinator/health/timeline"
 	"colod/internal/util/lazyre"
@@ -75,7 +75,7 @@ func WriteBundle(ctx context.Context, path, socket string, findings []Finding) (
 }
 
 func collectBundle(ctx context.Context, socket string) *bundle {
-	b, d := &bundle{Made: time.Now()}, sitedaemon.Socket(socket)
+	b, d := &bundle{Made: time.Now()}, client.Socket(socket)
 	isThere := func(what string, err error) bool {
 		if err != nil {
 			b.Missing = append(b.Missing, what+": "+err.Error())
@@ -106,7 +106,7 @@ func collectBundle(ctx context.Context, socket string) *bundle {
 }
 
 func fetchJSON(ctx context.Context, socket, route string, v any) error {
-	ctx, cancel := context.WithTimeout(ctx, sitedaemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	resp, err := api.NewClient(socket).Open(ctx, http.MethodGet, route, nil)
 	if err != nil {

@@ -99,7 +99,7 @@ func Run(ctx context.Context, opt Options) []Finding {
 	if opt.Config != nil {
 		configured(add, opt.Config)
 		machines(ctx, add, opt.Config)
-		witness(ctx, add, opt.Config)
+		checkWitness(ctx, add, opt.Config)
 		if opt.Speed {
 			timeWitness(ctx, add, opt.Config)
 			timeStateDir(ctx, add, opt.Config.StateDir)
@@ -305,8 +305,8 @@ func configured(add adder, c *config.Config) {
 // size compares the VM's memory and processors with the configuration, and returns the memory
 // (bytes) that the VM may need here.
 func size(add adder, p *config.Pair, c *config.Config) int64 {
-	own := guest.SizeOf(p)
-	last, err := guest.ReadLast(c.StateDir, p.Name)
+	own := machine.SizeOf(p)
+	last, err := machine.ReadLast(c.StateDir, p.Name)
 	if err != nil { // none, or colod has logged it
 		return own.Memory
 	}
@@ -319,7 +319,7 @@ func size(add adder, p *config.Pair, c *config.Config) int64 {
 
 // firmware looks for what boots a VM by UEFI.
 func firmware(add adder, p *config.Pair, stateDir string) {
-	f, err := guest.FindFirmware(p, stateDir)
+	f, err := machine.FindFirmware(p, stateDir)
 	if e := new(qmp.HostFileError); errors.As(err, &e) {
 		add("firmware", Bad, e.Cure, "VM %s: %s", p.Name, e.What)
 	} else if f != nil {

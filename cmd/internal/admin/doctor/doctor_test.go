@@ -187,8 +187,8 @@ func TestWhatIsThere(t *testing.T) {
 	at := func(s string) string { return filepath.Join(dir, s) }
 	must.OK(t, a.Save(at("ca.pem"), at("ca.key")))
 	must.OK(t, id.Save(at("a.pem"), at("a.key")))
-	last := guest.Last{Size: guest.Size{Memory: 96 << 20, SMP: 1}, Config: guest.Size{Memory: 64 << 20, SMP: 1}}
-	must.OK(t, statefile.Write(at("state/pairs/g/"+guest.LastFile), guest.LastKind, last))
+	last := machine.Last{Size: machine.Size{Memory: 96 << 20, SMP: 1}, Config: machine.Size{Memory: 64 << 20, SMP: 1}}
+	must.OK(t, statefile.Write(at("state/pairs/g/"+machine.LastFile), machine.LastKind, last))
 	fs := Run(context.Background(), Options{Config: parse(t, dir, "", "")})
 	if got := find(fs, "guest"); len(got) != 1 || got[0].Level != Note || !strings.Contains(got[0].What, "the VM has 96M of memory, and keeps this when host a starts it") {
 		t.Errorf("the guest has more memory than configured: %+v", got)

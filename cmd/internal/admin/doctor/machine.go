@@ -32,12 +32,12 @@ func machines(ctx context.Context, add adder, c *config.Config) {
 			known[k] = a
 		}
 		if a != nil {
-			machine(add, p, a, k.accel == qmp.KVM)
+			checkMachine(add, p, a, k.accel == qmp.KVM)
 		}
 	}
 }
 
-func machine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
+func checkMachine(add adder, p *config.Pair, a *qmp.Abilities, kvm bool) {
 	const all = "colod host list --json shows what each host has"
 	if kind, _ := hardware.SplitMachine(p.VM.Machine); kind != "" && !a.HasMachine(kind) {
 		add("machine", Bad, "set vm.machine to a type that QEMU has on all hosts; "+all, "VM %s: QEMU here has no machine type %q", p.Name, kind)

@@ -24,7 +24,7 @@ func TestMachine(t *testing.T) {
 		{"pc", "Skylake-Server", false, ""}, // emulated: protection is refused anyway
 	} {
 		got := ""
-		machine(func(_ string, level Level, cure, format string, a ...any) {
+		checkMachine(func(_ string, level Level, cure, format string, a ...any) {
 			got += fmt.Sprintf("%s: "+format, append([]any{level}, a...)...)
 			if cure == "" {
 				t.Errorf("%s, %s: no cure", c.machine, c.cpu)

@@ -10,7 +10,7 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/api/verdict"
-	sitedaemon "colod/coordinator/client"
+	"colod/coordinator/client"
 	"colod/coordinator/config"
 	"colod/coordinator/site/placement"
 	"colod/internal/util/usertext"
@@ -30,7 +30,7 @@ const (
 
 // CheckSite asks the daemon at socket about the whole site. What is not known counts as a gap.
 func CheckSite(ctx context.Context, socket string) []Finding {
-	d := sitedaemon.Socket(socket)
+	d := client.Socket(socket)
 	site, err := d.FetchOverview(ctx)
 	if err != nil {
 		return []Finding{{Check: "site", Level: Note, What: "it was not checked: " + err.Error(), Cure: "run colod setup on a new host, or else systemctl start colod"}}
@@ -52,7 +52,7 @@ func checkBackupTarget(ctx context.Context, socket string, site *api.Overview) [
 	if len(site.Guests) > 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, sitedaemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	shared, err := api.NewClient(socket).Site(ctx)
 	if err == nil && slices.ContainsFunc(shared.Settings, func(s api.Setting) bool { return s.Key == "backup.to" && s.Value != "" }) {

@@ -48,7 +48,7 @@ func timeMedian(step func() error) (time.Duration, error) {
 
 // timeWitness asks for writes that change nothing. Other checks report a witness that fails.
 func timeWitness(ctx context.Context, add adder, c *config.Config) {
-	e, kept := c.Arbiter.Etcd, arbiter.Kept(filepath.Join(c.StateDir, "arbiter.id"))
+	e, kept := c.Arbiter.Etcd, witness.Kept(filepath.Join(c.StateDir, "arbiter.id"))
 	if id, _ := kept.Read(); e == nil || id == "" { // only the daemon may name a new witness
 		return
 	}

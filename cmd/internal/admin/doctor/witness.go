@@ -7,9 +7,9 @@ import (
 	"colod/coordinator/config"
 )
 
-// witness asks each member of etcd whether it is well. One of several members may be unreachable,
+// checkWitness asks each member of etcd whether it is well. One of several members may be unreachable,
 // and VMs run without any member.
-func witness(ctx context.Context, add adder, c *config.Config) {
+func checkWitness(ctx context.Context, add adder, c *config.Config) {
 	e := c.Arbiter.Etcd
 	if e == nil || e.ServerName != "" { // of a name that is no endpoint's only the daemon knows what to make
 		return

@@ -39,7 +39,7 @@ func TestWitness(t *testing.T) {
 	e.Endpoints = []string{srv.URL}
 	for _, want := range []Level{OK, Note} {
 		var got []Level
-		witness(t.Context(), func(_ string, l Level, _, format string, a ...any) {
+		checkWitness(t.Context(), func(_ string, l Level, _, format string, a ...any) {
 			t.Logf(format, a...)
 			got = append(got, l)
 		}, &config.Config{Arbiter: config.Arbiter{Etcd: &e}})

@@ -30,7 +30,7 @@ func (j *Job) CheckAddresses(ctx context.Context, wanted []netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := settings.LoadConfig(j.Options.Config)
+	cfg, err := site.LoadConfig(j.Options.Config)
 	if err != nil {
 		return err
 	}

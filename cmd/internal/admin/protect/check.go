@@ -47,7 +47,7 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	}
 	j.Options.DefaultNodes = []config.PairNode{vmimport.NewPairNode(self), vmimport.NewPairNode(other)}
 	name := cmp.Or(j.Options.Name, j.Machine.Name)
-	cfg, err := settings.LoadConfig(j.Options.Config)
+	cfg, err := site.LoadConfig(j.Options.Config)
 	if err != nil {
 		return err
 	}

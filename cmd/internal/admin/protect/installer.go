@@ -170,12 +170,12 @@ func (in *Installer) applyEntry(ctx context.Context, q api.SiteChange) error {
 
 // TakeBack takes the VM from the site. colod refuses that for a VM that runs or is being started.
 func (in *Installer) TakeBack(ctx context.Context) error {
-	client := in.Options.Daemon.NewClient()
-	site, err := client.Site(ctx)
+	apiClient := in.Options.Daemon.NewClient()
+	site, err := apiClient.Site(ctx)
 	switch {
 	case err != nil:
 	case slices.Contains(site.Pairs, in.Name):
-		_, err = client.ChangeSite(ctx, api.SiteChange{Pair: in.Name, Remove: true})
+		_, err = apiClient.ChangeSite(ctx, api.SiteChange{Pair: in.Name, Remove: true})
 	case site.Problem != "" && in.isSent: // the witness may have the entry
 		err = errors.New(site.Problem)
 	}
@@ -195,7 +195,7 @@ func (in *Installer) PrepareService(ctx context.Context) error {
 	if !in.NeedsRestart() {
 		return nil
 	}
-	return daemon.Restart(ctx)
+	return client.Restart(ctx)
 }
 
 // AddHere gives this host its entry, so that colod starts the VM. After an error it may still do

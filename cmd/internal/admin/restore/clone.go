@@ -78,7 +78,7 @@ func (n *newPair) checkCloneNames(ctx context.Context, source string) error {
 	switch _, err := n.o.Daemon.FindPairStatus(ctx, n.Pair); {
 	case err == nil:
 		return exitcode.UsageError(fmt.Errorf("there is a VM %s already: choose another name", n.Pair))
-	case !errors.As(err, new(daemon.UnknownVMError)):
+	case !errors.As(err, new(client.UnknownVMError)):
 		return err
 	}
 	_, _, err := n.hosts.FindNodes(ctx)

@@ -108,7 +108,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
 		return err
 	}
-	cfg, err := settings.LoadConfig(n.o.Config)
+	cfg, err := site.LoadConfig(n.o.Config)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (r *Job) Run(ctx context.Context, path string) (err error) {
 		switch elsewhere, err := r.o.Daemon.FindPairStatus(ctx, r.Pair); {
 		case err == nil:
 			return r.restoreExisting(ctx, path, &elsewhere.Pairs[0], false)
-		case !errors.As(err, new(daemon.UnknownVMError)):
+		case !errors.As(err, new(client.UnknownVMError)):
 			unreached = err // another host may have the VM
 		}
 	}

@@ -68,7 +68,7 @@ func TestFailedRequestMakesNoNewVM(t *testing.T) {
 		}
 	}))
 	var o Options
-	o.Daemon, o.Check = daemon.Socket(socket), true
+	o.Daemon, o.Check = client.Socket(socket), true
 	r := NewJob("web1", o, agreeingUser{})
 	if err := r.Run(t.Context(), image); r.New || err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		t.Errorf("new: %v, error: %v", r.New, err)

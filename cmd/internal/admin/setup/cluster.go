@@ -169,7 +169,7 @@ func (c *Cluster) sharesMachine(ctx context.Context, role Role, address netip.Ad
 	if role == Witness {
 		return c.HostAddresses != nil && slices.Contains(c.HostAddresses(), address)
 	}
-	return arbiter.DependsOn(ctx, c.endpoints, []netip.Addr{address})
+	return witness.DependsOn(ctx, c.endpoints, []netip.Addr{address})
 }
 
 // checkReplacement refuses a host with only the name or only the address of a lost one. The running

@@ -20,7 +20,7 @@ import (
 // Newest refuses images of this host if the VM has continued elsewhere without them, or if their
 // newest writes are in overlays.
 func Newest(stateDir string, p *config.Pair) error {
-	l := guest.Disks(p, stateDir)
+	l := machine.Disks(p, stateDir)
 	if !l.Replicates() {
 		return nil
 	}
@@ -40,13 +40,13 @@ func Newest(stateDir string, p *config.Pair) error {
 // ToDomain is the way back: the domain for virsh define that runs a VM of colod, with its disks,
 // CDs and UEFI variables at the given paths. firmware is what boots a VM by UEFI, nil for BIOS.
 func ToDomain(p *config.Pair, disks, cdroms []string, firmware *qmp.Firmware) (string, error) {
-	machine, options := hardware.SplitMachine(p.VM.Machine)
+	machineType, options := hardware.SplitMachine(p.VM.Machine)
 	d := &libvirtxml.Domain{
 		Type: "kvm", Name: p.Name, Description: p.Description,
 		Memory: &libvirtxml.DomainMemory{Value: uint(p.VM.Memory.Bytes() >> 10), Unit: "KiB"},
 		VCPU:   &libvirtxml.DomainVCPU{Value: uint(p.VM.SMP)},
 		OS: &libvirtxml.DomainOS{
-			Type: &libvirtxml.DomainOSType{Arch: "x86_64", Machine: machine, Type: "hvm"}, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Cmdline: p.VM.Append,
+			Type: &libvirtxml.DomainOSType{Arch: "x86_64", Machine: machineType, Type: "hvm"}, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Cmdline: p.VM.Append,
 		},
 		Features: &libvirtxml.DomainFeatureList{ACPI: &libvirtxml.DomainFeature{}, APIC: &libvirtxml.DomainFeatureAPIC{}},
 		CPU:      toCPU(p.VM.CPU),

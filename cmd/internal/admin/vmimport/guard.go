@@ -13,7 +13,7 @@ import (
 // guardDescription refuses what the description of a VM must not choose on this host. It comes
 // before the user's own options are applied, and before any file of the VM is read.
 func (o *Options) guardDescription(m *Machine) error {
-	cfg, err := settings.LoadConfig(o.Config)
+	cfg, err := site.LoadConfig(o.Config)
 	if errors.Is(err, fs.ErrNotExist) {
 		cfg, err = &config.Config{StateDir: "/var/lib/colod", RunDir: "/run/colod"}, nil
 	}

@@ -28,7 +28,7 @@ func IsServiceDir(dir string) bool {
 
 // Options are the user's choices for an import. Most are flags of colod import.
 type Options struct {
-	Daemon        daemon.Socket     // asked for the hosts and their CPU models
+	Daemon        client.Socket     // asked for the hosts and their CPU models
 	Config        string            // path of colod.yaml
 	Name          string            // the VM's name in colod; empty for the name in the source
 	Format        string            // of a disk image; empty to detect it

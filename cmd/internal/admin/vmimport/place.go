@@ -21,7 +21,7 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	if len(m.Cards) > config.MaxCards {
 		return at, fmt.Errorf("import: the VM has %d network cards, and colod supports %d: remove some", len(m.Cards), config.MaxCards)
 	}
-	cfg, err := settings.LoadConfig(o.Config)
+	cfg, err := site.LoadConfig(o.Config)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return at, fmt.Errorf("import: %w", err)
 	}

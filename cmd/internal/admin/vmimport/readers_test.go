@@ -175,7 +175,7 @@ func describeMachine(t *testing.T, m *Machine) (*config.Pair, []string) {
 	c, err := config.Parse("/etc/colod/colod.yaml", []byte(node+text))
 	must.OK(t, err)
 	p := &c.Pairs[0]
-	return p, slices.Concat(guest.Disks(p, "/state").Args(false), p.VM.Args)
+	return p, slices.Concat(machine.Disks(p, "/state").Args(false), p.VM.Args)
 }
 
 // startMachine has QEMU build the machine, with nothing behind its disks. TCG lacks AVX-512.

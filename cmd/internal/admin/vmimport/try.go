@@ -13,7 +13,7 @@ import (
 // anything is copied, and returns what they find. Nothing is refused, because the entry can still
 // be edited. A machine without colod's configuration will not run the VM, and is not checked.
 func (o *Options) TryEntry(ctx context.Context, entry string) (notes []string) {
-	cfg, err := settings.LoadConfig(o.Config)
+	cfg, err := site.LoadConfig(o.Config)
 	if err != nil {
 		return nil
 	}

@@ -34,14 +34,14 @@ func ConfirmNewest(ctx context.Context, cfg *config.Config, name string) error {
 }
 
 // readRecord asks the witness that this host has used. Another one would know nothing of the VM.
-func readRecord(ctx context.Context, cfg *config.Config, name string) (none arbiter.Record, err error) {
-	kept := arbiter.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
+func readRecord(ctx context.Context, cfg *config.Config, name string) (none witness.Record, err error) {
+	kept := witness.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
 	if id, err := kept.Read(); err != nil {
 		return none, err
 	} else if id == "" { // only the daemon may name a new witness
 		return none, errors.New("colod has not used one on this host yet")
 	}
-	if e := settings.FollowWitness(cfg).Arbiter.Etcd; e != nil {
+	if e := site.FollowWitness(cfg).Arbiter.Etcd; e != nil {
 		a, err := etcd.Open(ctx, etcd.Config{
 			Endpoints: e.Endpoints, Prefix: strings.TrimSuffix(e.Prefix, "/"), Timeout: witnessPatience, Kept: kept,
 			TLS: etcd.TLS{CA: e.CA, Cert: e.Cert, Key: e.Key, ServerName: e.ServerName},
@@ -58,7 +58,7 @@ func readRecord(ctx context.Context, cfg *config.Config, name string) (none arbi
 	if _, err := os.Stat(cfg.Arbiter.File.Path); err != nil { // OpenFile would make the directory
 		return none, err
 	}
-	a, err := arbiter.OpenFile(cfg.Arbiter.File.Path)
+	a, err := witness.OpenFile(cfg.Arbiter.File.Path)
 	if err == nil {
 		err = a.Keep(kept)
 	}

@@ -21,22 +21,22 @@ func TestWitnessConfirmsNewest(t *testing.T) {
 		}
 	}
 	expect("has not used one")
-	witness, err := arbiter.OpenFile(records)
+	file, err := witness.OpenFile(records)
 	must.OK(t, err)
-	must.OK(t, witness.Keep(arbiter.Kept(state+"/arbiter.id")))
-	last, err := witness.Get(t.Context(), "web1")
+	must.OK(t, file.Keep(witness.Kept(state+"/arbiter.id")))
+	last, err := file.Get(t.Context(), "web1")
 	must.OK(t, err)
 	expect("") // no host has run the VM
 	for _, c := range []struct {
-		record arbiter.Record
+		record witness.Record
 		want   string
 	}{
-		{arbiter.Record{Speaker: "b", Standby: "a"}, "names host b"},
-		{arbiter.Record{Speaker: "b", Ended: true}, "names host b"},
-		{arbiter.Record{Speaker: "a", Ended: true}, ""},
+		{witness.Record{Speaker: "b", Standby: "a"}, "names host b"},
+		{witness.Record{Speaker: "b", Ended: true}, "names host b"},
+		{witness.Record{Speaker: "a", Ended: true}, ""},
 	} {
 		c.record.Pair, c.record.Generation = "web1", last.Generation+1
-		last, err = witness.Swap(t.Context(), last, c.record)
+		last, err = file.Swap(t.Context(), last, c.record)
 		must.OK(t, err)
 		expect(c.want)
 	}

@@ -22,7 +22,7 @@ import (
 
 // Guest is the VM whose console is wanted, and the output of the command.
 type Guest struct {
-	Daemon   daemon.Socket
+	Daemon   client.Socket
 	Pair     string
 	Out, Err io.Writer
 }
@@ -31,11 +31,11 @@ type Guest struct {
 // because a terminal answers some of them as if the user had typed.
 func (g *Guest) PrintLog(ctx context.Context, toTerminal bool) error {
 	if !toTerminal {
-		return daemon.MarkUnreachable(g.Daemon.NewClient().ConsoleLog(ctx, g.Pair, g.Out))
+		return client.MarkUnreachable(g.Daemon.NewClient().ConsoleLog(ctx, g.Pair, g.Out))
 	}
 	var b bytes.Buffer
 	if err := g.Daemon.NewClient().ConsoleLog(ctx, g.Pair, &b); err != nil {
-		return daemon.MarkUnreachable(err)
+		return client.MarkUnreachable(err)
 	}
 	_, err := io.WriteString(g.Out, StripControls(b.String()))
 	return err
@@ -56,14 +56,14 @@ func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 	s := session{Guest: g, typed: make(chan []byte, 256), left: make(chan struct{})}
 	f, ok := in.(*os.File)
 	s.tty = ok && term.IsTerminal(f.Fd())
-	ctx = api.WithContactNotice(ctx, func(isLost bool) { s.printNotice("%s", daemon.DescribeContact(isLost)) })
+	ctx = api.WithContactNotice(ctx, func(isLost bool) { s.printNotice("%s", client.DescribeContact(isLost)) })
 	recent := 0
 	if s.tty {
 		recent = recentBytes
 	}
 	conn, err := g.Daemon.NewClient().Console(ctx, g.Pair, recent, api.ConsolePlace{})
 	if err != nil {
-		return daemon.MarkUnreachable(fmt.Errorf("console of %s: %w", g.Pair, err))
+		return client.MarkUnreachable(fmt.Errorf("console of %s: %w", g.Pair, err))
 	}
 	if s.tty {
 		// A terminal that is closed ends the command, too.
@@ -148,7 +148,7 @@ func (s *session) run(ctx context.Context, conn *api.Console) error {
 			s.printNotice("%v", err)
 			return nil
 		case err != nil:
-			return daemon.MarkUnreachable(fmt.Errorf("console of %s: %w", s.Pair, err))
+			return client.MarkUnreachable(fmt.Errorf("console of %s: %w", s.Pair, err))
 		case next == nil:
 			return nil
 		}
@@ -254,9 +254,9 @@ func (s *session) reconnect(ctx context.Context, place api.ConsolePlace) (*api.C
 		case ctx.Err() != nil, errors.Is(err, context.Canceled):
 			return nil, nil
 		case !errors.Is(err, api.ErrNotNow) && !errors.Is(err, api.ErrUnreachable) && !silent, !s.tty && time.Since(began) > reconnectTimeout:
-			return nil, daemon.ExplainTimeout(err)
+			return nil, client.ExplainTimeout(err)
 		case !told && s.tty && time.Since(began) > noticeDelay:
-			s.printNotice("the console is disconnected and will reconnect: %v", daemon.ExplainTimeout(err))
+			s.printNotice("the console is disconnected and will reconnect: %v", client.ExplainTimeout(err))
 			told = true
 		}
 		select {
@@ -271,7 +271,7 @@ func (s *session) reconnect(ctx context.Context, place api.ConsolePlace) (*api.C
 
 // connect opens the console once. It gives up when the user leaves or the daemon seems to hang.
 func (s *session) connect(ctx context.Context, place api.ConsolePlace) (*api.Console, error) {
-	ctx, cancel := context.WithTimeout(ctx, daemon.AnswerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
 	go func() {
 		select {

@@ -15,13 +15,13 @@ import (
 
 // TestLeaveWhileReconnecting: Ctrl-] ends a session whose daemon hangs.
 func TestLeaveWhileReconnecting(t *testing.T) {
-	defer func(was time.Duration) { daemon.AnswerTimeout = was }(daemon.AnswerTimeout)
-	daemon.AnswerTimeout = time.Hour
+	defer func(was time.Duration) { client.AnswerTimeout = was }(client.AnswerTimeout)
+	client.AnswerTimeout = time.Hour
 	socket := filepath.Join(t.TempDir(), "s")
 	ln, err := net.Listen("unix", socket)
 	must.OK(t, err)
 	defer ln.Close()
-	s := session{Guest: &Guest{Daemon: daemon.Socket(socket), Pair: "g", Out: io.Discard, Err: io.Discard}, tty: true, left: make(chan struct{})}
+	s := session{Guest: &Guest{Daemon: client.Socket(socket), Pair: "g", Out: io.Discard, Err: io.Discard}, tty: true, left: make(chan struct{})}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	go func() {

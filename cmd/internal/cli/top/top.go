@@ -36,13 +36,13 @@ const (
 
 // Run shows the VMs on out until the user quits or ctx ends. It reads keys from standard
 // input.
-func Run(ctx context.Context, socket daemon.Socket, out io.Writer, o Options) error {
+func Run(ctx context.Context, socket client.Socket, out io.Writer, o Options) error {
 	src := &poller{socket: socket, last: map[string]position{}}
 	m := model{every: o.Interval, want: o.Pair,
 		width: 80, height: 24, unicode: isUnicodeLocale(), color: o.Terminal && os.Getenv("NO_COLOR") == ""}
 	first := src.poll(ctx)
 	if first.err != nil {
-		return daemon.ExplainTimeout(first.err)
+		return client.ExplainTimeout(first.err)
 	}
 	m.applyUpdate(first)
 	if _, err := display.FindVM(first.site, o.Pair); o.Pair != "" && err != nil {
@@ -92,7 +92,7 @@ type update struct {
 
 // poller queries the daemon, and remembers the last point that it got of each VM.
 type poller struct {
-	socket daemon.Socket
+	socket client.Socket
 
 	mu   sync.Mutex
 	last map[string]position
@@ -115,7 +115,7 @@ func (s *poller) poll(ctx context.Context) update {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	l := update{site: site, at: time.Now(), series: map[string][]api.Point{}, causes: map[string]map[string]uint64{}, moved: map[string]bool{}}
-	client := s.socket.NewClient()
+	apiClient := s.socket.NewClient()
 	for _, g := range site.Guests {
 		name, host := g.Status.Pair, g.Status.Node
 		if l.moved[name] = s.last[name].host != host; l.moved[name] {
@@ -123,10 +123,10 @@ func (s *poller) poll(ctx context.Context) update {
 		}
 		var a *api.SeriesAnswer
 		if host == site.Node {
-			if r, err := client.ReportStats(ctx, name); err == nil {
+			if r, err := apiClient.ReportStats(ctx, name); err == nil {
 				l.causes[name] = r.Reports.ByCause
 			}
-			a, err = client.Series(ctx, name, s.last[name].id)
+			a, err = apiClient.Series(ctx, name, s.last[name].id)
 		} else {
 			a, err = s.socket.FetchSeries(ctx, name, host, s.last[name].id)
 		}

@@ -66,8 +66,8 @@ func (h *hostPlatform) OpenDataPath(p *config.Pair, path platform.Path, log zero
 }
 
 func (h *hostPlatform) LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.VM, error) {
-	layout := guest.Disks(p, h.stateDir)
-	if _, err := guest.PrepareDisks(ctx, layout, incoming); err != nil {
+	layout := machine.Disks(p, h.stateDir)
+	if _, err := machine.PrepareDisks(ctx, layout, incoming); err != nil {
 		return nil, err
 	}
 	plain, err := h.Platform.LaunchVM(ctx, p, dir, incoming)

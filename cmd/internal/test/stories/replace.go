@@ -52,7 +52,7 @@ func (p *player) removeHost(host string) ([]api.KeptImage, error) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), removalLimit)
 	defer cancel()
 	newJob := func(on string) *evacuation.Job {
-		return evacuation.NewJob(daemon.Socket(p.socket(on)), host, func(string) {})
+		return evacuation.NewJob(client.Socket(p.socket(on)), host, func(string) {})
 	}
 	removal := &evacuation.Removal{Job: newJob(other(host)), Drain: newJob(host).Drain}
 	_, err := removal.Run(ctx)

@@ -1,4 +1,4 @@
-// Package pace judges a secondary by its effect: how long the VM and its clients wait for the other
+// Package lag judges a secondary by its effect: how long the VM and its clients wait for the other
 // host, whatever the cause is there. It only computes; package supervise gives it the samples.
 //
 // The judge keeps a sum, the lag. Time in which the VM waits for the other host adds to the lag,
@@ -18,7 +18,7 @@
 //
 // A third rule is independent of the lag: the other host is silent if one disk request stays
 // unanswered for too long (limitSilence).
-package pace
+package lag
 
 import (
 	"fmt"

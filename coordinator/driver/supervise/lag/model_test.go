@@ -1,4 +1,4 @@
-package pace
+package lag
 
 import (
 	"math/rand/v2"

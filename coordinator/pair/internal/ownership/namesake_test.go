@@ -23,7 +23,7 @@ func TestRecordOfAnotherRun(t *testing.T) {
 }
 
 func TestOnlyNamedHostsClaim(t *testing.T) {
-	for r, want := range map[arbiter.Record]bool{
+	for r, want := range map[witness.Record]bool{
 		{}: true, record(5, "a", ""): true, record(5, "b", "a"): true, record(5, "b", ""): false, record(5, "b", "c"): false,
 	} {
 		tr := New("g", "a", identity.New(identity.Options{}))

@@ -23,7 +23,7 @@ import (
 // hosts.
 type staleRecord struct {
 	found  bool           // the witness's last answer was stale
-	record arbiter.Record // that answer
+	record witness.Record // that answer
 	// usurped means that the answer is not old, but that another machine with this host's name has
 	// written it.
 	usurped bool
@@ -32,7 +32,7 @@ type staleRecord struct {
 
 	// identity of the witness of the saved record; "" = unknown, or replaced
 	savedArbiter  string
-	former        arbiter.Record // the saved record, once its witness is known to be replaced
+	former        witness.Record // the saved record, once its witness is known to be replaced
 	formerArbiter string         // identity of that witness
 }
 
@@ -42,15 +42,15 @@ type staleRecord struct {
 func (t *Tracker) DetectNewArbiter(id string) {
 	s := &t.stale
 	if !t.Known && id != "" && s.savedArbiter != "" && id != s.savedArbiter {
-		s.former, s.formerArbiter, t.Record = t.Record, s.savedArbiter, arbiter.Record{}
+		s.former, s.formerArbiter, t.Record = t.Record, s.savedArbiter, witness.Record{}
 		s.newestAtRead, s.savedArbiter = 0, ""
 	}
 }
 
 // FormerRecord returns the saved record of a replaced witness, as long as no other record is known.
-func (t *Tracker) FormerRecord() arbiter.Record {
+func (t *Tracker) FormerRecord() witness.Record {
 	if t.Record.Exists() {
-		return arbiter.Record{}
+		return witness.Record{}
 	}
 	return t.stale.former
 }
@@ -73,8 +73,8 @@ func (t *Tracker) RestartedAfterEnd() bool {
 
 // BeginRestore is BeginSwap for a witness without a record. It proposes FormerRecord with its
 // generation, to which the notes about the disks refer.
-func (t *Tracker) BeginRestore(op uint64) (prev, proposed arbiter.Record) {
-	prev, proposed = t.registerSwap(op, arbiter.Record{}, t.stale.former.Generation-1, t.stale.former)
+func (t *Tracker) BeginRestore(op uint64) (prev, proposed witness.Record) {
+	prev, proposed = t.registerSwap(op, witness.Record{}, t.stale.former.Generation-1, t.stale.former)
 	t.stale.newestAtSwap = 0 // another host may have begun again with generation 1
 	return prev, proposed
 }
@@ -86,19 +86,19 @@ func (t *Tracker) WasPrimaryAtFormerArbiter() bool {
 }
 
 // DetectStaleRead reports and remembers whether r, the result of the awaited read, is stale.
-func (t *Tracker) DetectStaleRead(r arbiter.Record) bool {
+func (t *Tracker) DetectStaleRead(r witness.Record) bool {
 	return t.detectStale(r, t.stale.newestAtRead)
 }
 
 // DetectStaleSwap reports and remembers whether r, the result of the awaited swap, is stale.
-func (t *Tracker) DetectStaleSwap(r arbiter.Record) bool {
+func (t *Tracker) DetectStaleSwap(r witness.Record) bool {
 	return t.detectStale(r, t.stale.newestAtSwap)
 }
 
 // detectStale compares r with the generation that was known when the request began. A different
 // record of the known generation is stale too, because only a witness that was set back reuses a
 // generation.
-func (t *Tracker) detectStale(r arbiter.Record, newest uint64) bool {
+func (t *Tracker) detectStale(r witness.Record, newest uint64) bool {
 	known := &t.Record
 	differs := r.Speaker != known.Speaker || r.Standby != known.Standby || r.Ended != known.Ended
 	t.stale.usurped = t.Identity.IsUsurped(identity.Record(r))
@@ -114,7 +114,7 @@ func (t *Tracker) IsStale() bool { return t.stale.found }
 func (t *Tracker) IsUsurped() bool { return t.stale.usurped }
 
 // StaleRecord returns the witness's record, if IsStale is true.
-func (t *Tracker) StaleRecord() arbiter.Record { return t.stale.record }
+func (t *Tracker) StaleRecord() witness.Record { return t.stale.record }
 
 // MayRewrite reports whether this host may overwrite a stale record without an operator. newest is
 // the highest generation that any connected host knows.

@@ -20,7 +20,7 @@ import (
 
 // Tracker holds the newest known record, and the reads and swaps that are in flight.
 type Tracker struct {
-	Record  arbiter.Record // the newest known record, possibly saved by the previous run of colod
+	Record  witness.Record // the newest known record, possibly saved by the previous run of colod
 	Known   bool           // Record was learned in this run of colod
 	Arbiter string         // identity of the witness that this host uses; "" = not known yet
 
@@ -28,7 +28,7 @@ type Tracker struct {
 
 	ReadOp, SwapOp uint64         // operations whose results are awaited; 0 = none
 	ReadAt         time.Duration  // when the last read began
-	Proposed       arbiter.Record // what the last swap was to write
+	Proposed       witness.Record // what the last swap was to write
 
 	MustReread       bool // the last swap failed or has an unknown outcome
 	ArbiterDown      bool // the witness did not answer the last request
@@ -47,12 +47,12 @@ func New(pair, self string, id *identity.Tracker) Tracker {
 
 // Restore loads the record that the previous run of colod saved, and the identity of its witness.
 // namedSecondary is true if that run was about to write a secondary into the record.
-func (t *Tracker) Restore(r arbiter.Record, arbiterID string, namedSecondary bool) {
+func (t *Tracker) Restore(r witness.Record, arbiterID string, namedSecondary bool) {
 	t.Record, t.stale.savedArbiter, t.unconfirmed.namesSecondary = r, arbiterID, namedSecondary
 }
 
 // Learn stores a record. Generations only grow, so a lower one is a late answer and is ignored.
-func (t *Tracker) Learn(r arbiter.Record) {
+func (t *Tracker) Learn(r witness.Record) {
 	if t.Known && r.Generation < t.Record.Generation {
 		return
 	}
@@ -68,17 +68,17 @@ func (t *Tracker) BeginRead(op, newest uint64, now time.Duration) {
 }
 
 // FinishRead stores the result of a successful read.
-func (t *Tracker) FinishRead(r arbiter.Record) { t.acceptAnswer(r, false) }
+func (t *Tracker) FinishRead(r witness.Record) { t.acceptAnswer(r, false) }
 
 // BeginSwap registers a swap to next. It returns the record to compare against, and next with the
 // VM's name and the new generation. The result of an earlier swap is no longer awaited.
-func (t *Tracker) BeginSwap(op uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
+func (t *Tracker) BeginSwap(op uint64, next witness.Record) (prev, proposed witness.Record) {
 	return t.registerSwap(op, t.Record, t.Record.Generation, next)
 }
 
 // BeginRewrite is BeginSwap for a witness that holds a stale record. The new generation is above
 // newest, the highest one that any connected host knows.
-func (t *Tracker) BeginRewrite(op, newest uint64, next arbiter.Record) (prev, proposed arbiter.Record) {
+func (t *Tracker) BeginRewrite(op, newest uint64, next witness.Record) (prev, proposed witness.Record) {
 	return t.registerSwap(op, t.stale.record, max(newest, t.stale.record.Generation), next)
 }
 
@@ -86,12 +86,12 @@ func (t *Tracker) BeginRewrite(op, newest uint64, next arbiter.Record) (prev, pr
 // that record. The mark (package identity) says which run of colod writes the record, and which
 // history of the disks the record is about. A run is one colod process, from its start to its end.
 // The host's name alone is not enough, because a replaced or cloned machine has the same name.
-func (t *Tracker) Stamp(w identity.Write) arbiter.Record {
+func (t *Tracker) Stamp(w identity.Write) witness.Record {
 	t.Proposed.Reason += t.Identity.Stamp(identity.Record(t.Proposed), w)
 	return t.Proposed
 }
 
-func (t *Tracker) registerSwap(op uint64, prev arbiter.Record, gen uint64, next arbiter.Record) (_, _ arbiter.Record) {
+func (t *Tracker) registerSwap(op uint64, prev witness.Record, gen uint64, next witness.Record) (_, _ witness.Record) {
 	t.AbandonSwap()
 	next.Pair, next.Generation = t.pair, gen+1
 	t.replacedGen, t.Proposed = prev.Generation, next
@@ -108,7 +108,7 @@ func (t *Tracker) AbandonSwap() {
 }
 
 // FinishSwap stores the record that the witness holds after a swap that was won or lost.
-func (t *Tracker) FinishSwap(r arbiter.Record, won bool) { t.acceptAnswer(r, won) }
+func (t *Tracker) FinishSwap(r witness.Record, won bool) { t.acceptAnswer(r, won) }
 
 // FailSwap registers a swap that was neither won nor lost. mayApply is false if it is certain that
 // nothing was written.
@@ -119,7 +119,7 @@ func (t *Tracker) FailSwap(mayApply bool) {
 	t.MustReread, t.ArbiterDown = true, true
 }
 
-func (t *Tracker) acceptAnswer(r arbiter.Record, won bool) {
+func (t *Tracker) acceptAnswer(r witness.Record, won bool) {
 	t.MustReread, t.ArbiterDown = false, false
 	t.unconfirmed.observe(r.Generation, won)
 	t.Learn(r)

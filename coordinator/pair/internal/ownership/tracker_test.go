@@ -7,8 +7,8 @@ import (
 	"colod/coordinator/witness"
 )
 
-func record(gen uint64, primary, secondary string) arbiter.Record {
-	return arbiter.Record{Pair: "g", Generation: gen, Speaker: primary, Standby: secondary}
+func record(gen uint64, primary, secondary string) witness.Record {
+	return witness.Record{Pair: "g", Generation: gen, Speaker: primary, Standby: secondary}
 }
 
 // newOwner returns the tracker of host a, which has just won generation 5 for itself alone.
@@ -35,8 +35,8 @@ func TestMayRunAlone(t *testing.T) {
 		{"a late answer", func(t *Tracker) { t.FinishRead(record(4, "b", "")) }, true},
 		{"a secondary", func(t *Tracker) { t.FinishRead(record(6, "a", "b")) }, false},
 		{"another primary", func(t *Tracker) { t.FinishRead(record(6, "b", "")) }, false},
-		{"ended", func(t *Tracker) { t.FinishRead(arbiter.Record{Generation: 6, Speaker: "a", Ended: true}) }, false},
-		{"the end is being written", func(t *Tracker) { t.BeginSwap(1, arbiter.Record{Speaker: "a", Ended: true}) }, false},
+		{"ended", func(t *Tracker) { t.FinishRead(witness.Record{Generation: 6, Speaker: "a", Ended: true}) }, false},
+		{"the end is being written", func(t *Tracker) { t.BeginSwap(1, witness.Record{Speaker: "a", Ended: true}) }, false},
 		{"a write failed", func(t *Tracker) { failSwap(t, false) }, true},
 		{"a write may be late", func(t *Tracker) { failSwap(t, true); t.FinishRead(record(5, "a", "")) }, false},
 		{"that write was overtaken", func(t *Tracker) { failSwap(t, true); t.FinishRead(record(6, "a", "")) }, true},
@@ -57,7 +57,7 @@ func TestMayRunAlone(t *testing.T) {
 func TestStaleRecord(t *testing.T) {
 	for _, c := range []struct {
 		name              string
-		known, answer     arbiter.Record
+		known, answer     witness.Record
 		newest            uint64 // among the connected hosts
 		stale, mayRewrite bool
 	}{
@@ -67,8 +67,8 @@ func TestStaleRecord(t *testing.T) {
 		{"older, and b may have taken over", record(5, "a", "b"), record(3, "a", ""), 5, true, false},
 		{"older than another node's", record(5, "a", ""), record(5, "a", ""), 6, true, false},
 		{"different in the same generation", record(5, "a", ""), record(5, "b", ""), 5, true, true},
-		{"gone, on the primary", record(5, "a", "b"), arbiter.Record{}, 5, true, true},
-		{"gone, on the secondary", record(5, "b", "a"), arbiter.Record{}, 5, true, false},
+		{"gone, on the primary", record(5, "a", "b"), witness.Record{}, 5, true, true},
+		{"gone, on the secondary", record(5, "b", "a"), witness.Record{}, 5, true, false},
 	} {
 		tr := New("g", "a", identity.New(identity.Options{}))
 		tr.Learn(c.known)
@@ -84,7 +84,7 @@ func TestRewriteGoesAboveAllKnownGenerations(t *testing.T) {
 	tr, stale := newOwner(), record(3, "b", "")
 	tr.BeginRead(1, 8, 0)
 	tr.DetectStaleRead(stale)
-	if prev, next := tr.BeginRewrite(2, 8, arbiter.Record{Speaker: "a"}); prev != stale || next != record(9, "a", "") {
+	if prev, next := tr.BeginRewrite(2, 8, witness.Record{Speaker: "a"}); prev != stale || next != record(9, "a", "") {
 		t.Errorf("swaps %v for %v", prev, next)
 	}
 }
@@ -106,14 +106,14 @@ func TestDetectNewArbiter(t *testing.T) {
 func TestOtherCopy(t *testing.T) {
 	handover := FormatHandover("b", "switchover")
 	for _, c := range []struct {
-		record arbiter.Record
+		record witness.Record
 		want   string
 	}{
-		{arbiter.Record{Speaker: "a"}, ""},
-		{arbiter.Record{Speaker: "a", Reason: handover}, "b"},
-		{arbiter.Record{Speaker: "a", Standby: "c", Reason: handover}, "c"},
-		{arbiter.Record{Speaker: "a", Ended: true, Reason: handover}, ""},
-		{arbiter.Record{Speaker: "b", Reason: handover}, ""},
+		{witness.Record{Speaker: "a"}, ""},
+		{witness.Record{Speaker: "a", Reason: handover}, "b"},
+		{witness.Record{Speaker: "a", Standby: "c", Reason: handover}, "c"},
+		{witness.Record{Speaker: "a", Ended: true, Reason: handover}, ""},
+		{witness.Record{Speaker: "b", Reason: handover}, ""},
 	} {
 		tr := New("g", "a", identity.New(identity.Options{}))
 		if tr.Learn(c.record); tr.OtherCopy() != c.want {

@@ -16,7 +16,7 @@ type unconfirmedWrite struct {
 }
 
 // add registers a write of r over generation gen whose outcome is unknown.
-func (u *unconfirmedWrite) add(gen uint64, r arbiter.Record) {
+func (u *unconfirmedWrite) add(gen uint64, r witness.Record) {
 	u.possible, u.namesSecondary, u.gen = true, u.namesSecondary || r.Standby != "", gen
 }
 

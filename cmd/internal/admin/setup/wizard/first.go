@@ -121,7 +121,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg = settings.FollowWitness(cfg)
+	cfg = site.FollowWitness(cfg)
 	w.configured = cfg
 	here := fmt.Sprintf("this host is configured already (%s, as %s), and colod setup replaces no configuration", setup.Config, cfg.Node)
 	if cl, err := w.Daemon.FetchCluster(ctx); err == nil && !w.AddHost && !w.RenewWitness && !w.Share {
@@ -175,7 +175,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	}
 	w.lost = w.findLostHosts(ctx)
 	w.printf("This host is configured as %s. Another host can join it, or replace a lost one.", cfg.Node)
-	if err := daemon.Systemctl(ctx, "enable", "--now", "colod"); err != nil {
+	if err := client.Systemctl(ctx, "enable", "--now", "colod"); err != nil {
 		return err
 	}
 	if err := cluster.Ready(e.Endpoints, func(*setup.Grant) error { return nil }); err != nil {

@@ -62,10 +62,10 @@ func installFollower(ctx context.Context, r setup.Request) error {
 			return err
 		}
 	}
-	if err := daemon.Systemctl(ctx, "enable", followerService); err != nil {
+	if err := client.Systemctl(ctx, "enable", followerService); err != nil {
 		return err
 	}
-	return daemon.Systemctl(ctx, "restart", followerService)
+	return client.Systemctl(ctx, "restart", followerService)
 }
 
 // removeFollower undoes installFollower, if the witness has that service.
@@ -73,8 +73,8 @@ func removeFollower(ctx context.Context) error {
 	if _, err := os.Stat(followerPath); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := daemon.Systemctl(ctx, "disable", "--now", followerService); err != nil {
+	if err := client.Systemctl(ctx, "disable", "--now", followerService); err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(followerProgram), os.Remove(followerPath), daemon.Systemctl(ctx, "daemon-reload"))
+	return errors.Join(os.RemoveAll(followerProgram), os.Remove(followerPath), client.Systemctl(ctx, "daemon-reload"))
 }

@@ -122,7 +122,7 @@ func (w *Wizard) configureHost(ctx context.Context, n setup.Node, g *setup.Grant
 		return err
 	}
 	w.printf("Wrote %s and the certificates next to it.", setup.Config)
-	return daemon.Systemctl(ctx, "enable", "--now", "colod")
+	return client.Systemctl(ctx, "enable", "--now", "colod")
 }
 
 // awaitConnection waits until the daemon reaches etcd and the other host. It returns the hosts that

@@ -48,16 +48,16 @@ func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n se
 		return listPeersUp(cl)
 	}
 	cluster.Lost = func() map[string]string { return w.findLostHosts(ctx) }
-	own, err := arbiter.ListOwnAddresses()
+	own, err := witness.ListOwnAddresses()
 	if err != nil {
 		return err
 	}
-	if arbiter.DependsOn(ctx, w.Etcd, own) {
+	if witness.DependsOn(ctx, w.Etcd, own) {
 		return fmt.Errorf("etcd runs on this host: %w", setup.ErrSharedMachine)
 	}
 	cluster.HostAddresses = func() []netip.Addr {
 		// A witness that stays at its address gets new certificates wherever it runs.
-		isWitness := func(a netip.Addr) bool { return arbiter.DependsOn(ctx, endpoints, []netip.Addr{a}) }
+		isWitness := func(a netip.Addr) bool { return witness.DependsOn(ctx, endpoints, []netip.Addr{a}) }
 		return slices.DeleteFunc(slices.Concat(own, w.listHostAddresses(ctx)), isWitness)
 	}
 	results := make(chan joinResult)

@@ -78,7 +78,7 @@ func (w *Wizard) joinWitness(ctx context.Context, code setup.Code) error {
 		}
 		w.printf("Wrote /etc/default/etcd and the certificates in /etc/etcd.")
 		for _, do := range []string{"enable", "restart"} {
-			if err := daemon.Systemctl(ctx, do, "etcd"); err != nil {
+			if err := client.Systemctl(ctx, do, "etcd"); err != nil {
 				return err
 			}
 		}

@@ -32,18 +32,18 @@ func (w *Wizard) Undo(ctx context.Context) error {
 }
 
 func (w *Wizard) undoHost(ctx context.Context) error {
-	cfg, err := settings.LoadConfig(setup.Config) // the file still has the entries of deleted guests
+	cfg, err := site.LoadConfig(setup.Config) // the file still has the entries of deleted guests
 	if err != nil {
 		return err
 	}
 	if cfg.Arbiter.Etcd == nil {
 		return fmt.Errorf("%s was not written by colod setup: its witness is not etcd", setup.Config)
 	}
-	h := renewal.Host{Config: settings.FollowWitness(cfg)}
+	h := renewal.Host{Config: site.FollowWitness(cfg)}
 	if err := checkUnneeded(cfg, func() bool { return h.IsShutOut(ctx) }); err != nil {
 		return err
 	}
-	if err := daemon.Systemctl(ctx, "stop", "colod"); err != nil { // it is enabled by its package, and does not start without a configuration
+	if err := client.Systemctl(ctx, "stop", "colod"); err != nil { // it is enabled by its package, and does not start without a configuration
 		return err
 	}
 	address, _, err := net.SplitHostPort(cfg.Listen)
@@ -121,7 +121,7 @@ func (w *Wizard) undoWitness(ctx context.Context) error {
 	if err := removeFollower(ctx); err != nil {
 		return err
 	}
-	if err := daemon.Systemctl(ctx, "restart", "etcd"); err != nil {
+	if err := client.Systemctl(ctx, "restart", "etcd"); err != nil {
 		return err
 	}
 	if w.PrintJSON != nil {

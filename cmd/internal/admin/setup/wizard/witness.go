@@ -59,11 +59,11 @@ func checkWitnessIdentity(ctx context.Context, cfg *config.Config) error {
 	if cfg == nil || cfg.Arbiter.Etcd == nil {
 		return nil
 	}
-	kept := arbiter.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
+	kept := witness.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
 	if id, err := kept.Read(); err != nil || id == "" { // only the daemon may create the file
 		return nil
 	}
-	e := settings.FollowWitness(cfg).Arbiter.Etcd
+	e := site.FollowWitness(cfg).Arbiter.Etcd
 	// The arbiter retries until the deadline of ctx, which may be that of setup's codes.
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.Timeout.D(), etcd.DefaultTimeout))
 	defer cancel()
@@ -101,7 +101,7 @@ func (w *Wizard) acceptWitness(ctx context.Context, req api.WitnessRequest) erro
 			answer, refusal = w.Daemon.NewClient().AcceptWitness(ctx, req)
 			if accepted = refusal == nil; accepted && len(answer.Moved)+len(req.Endpoint) > 0 {
 				end = time.Now().Add(renewalWait)
-				for _, line := range daemon.DescribeWitness(req, answer) {
+				for _, line := range client.DescribeWitness(req, answer) {
 					w.printf("%s", termsafe.Line(line))
 				}
 			}

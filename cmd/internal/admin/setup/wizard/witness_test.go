@@ -30,13 +30,13 @@ func TestMain(m *testing.M) {
 
 // serveDaemon returns the socket of a daemon that answers with cl, and whose witness is as part
 // says.
-func serveDaemon(t *testing.T, cl *api.Cluster, part api.SupervisedPart) daemon.Socket {
+func serveDaemon(t *testing.T, cl *api.Cluster, part api.SupervisedPart) client.Socket {
 	part.Part = "arbiter"
 	answers := map[string]any{"/v1/cluster": cl, "/v1/status": api.NodeStatus{Supervision: []api.SupervisedPart{part}}}
 	return serveAPI(t, func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(answers[r.URL.Path]) })
 }
 
-func serveAPI(t *testing.T, answer http.HandlerFunc) daemon.Socket {
+func serveAPI(t *testing.T, answer http.HandlerFunc) client.Socket {
 	dir, err := os.MkdirTemp("", "colod") // short: a unix socket lives in it
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
@@ -45,7 +45,7 @@ func serveAPI(t *testing.T, answer http.HandlerFunc) daemon.Socket {
 	srv := &http.Server{Handler: answer}
 	go func() { _ = srv.Serve(ln) }()
 	t.Cleanup(func() { srv.Close() })
-	return daemon.Socket(ln.Addr().String())
+	return client.Socket(ln.Addr().String())
 }
 
 // TestUnusableWitness: no run of setup takes a dead or replaced witness for connected.
@@ -149,7 +149,7 @@ func TestWitnessJustReplaced(t *testing.T) {
 	}
 	cl := &api.Cluster{Node: "a"}
 	w := &Wizard{Daemon: serveDaemon(t, cl, api.SupervisedPart{State: "ok"}), configured: cfg}
-	kept := arbiter.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
+	kept := witness.Kept(filepath.Join(cfg.StateDir, "arbiter.id"))
 
 	must.OK(t, w.checkWitness(t.Context(), cl))
 	if _, err := os.Stat(string(kept)); err == nil {

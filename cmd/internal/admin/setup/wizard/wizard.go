@@ -26,7 +26,7 @@ import (
 // Options are the user's choices. Most are flags of colod setup; the wizard asks for a missing
 // name, address or bridge.
 type Options struct {
-	Daemon daemon.Socket
+	Daemon client.Socket
 
 	Name, Address, Bridge string        // of this host
 	CADir                 string        // directory of the authorities; empty for colod-ca in the home directory

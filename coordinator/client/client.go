@@ -1,5 +1,5 @@
-// Package daemon queries and restarts the colod service of this host.
-package daemon
+// Package client queries and restarts the colod service of this host.
+package client
 
 import (
 	"context"

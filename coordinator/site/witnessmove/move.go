@@ -1,6 +1,6 @@
-// Package witness moves the hosts of a site from a lost etcd to a new, empty one while they run.
+// Package witnessmove moves the hosts of a site from a lost etcd to a new, empty one while they run.
 // docs/dev/arbitration.md says why that is safe.
-package witness
+package witnessmove
 
 import (
 	"context"
@@ -23,7 +23,7 @@ import (
 // Report is what a host knows of its witness.
 type Report struct {
 	Arbiter string           `json:"arbiter"` // identity of the witness that it uses; "": none yet
-	Records []arbiter.Record `json:"records"` // the newest ownership record of each VM
+	Records []witness.Record `json:"records"` // the newest ownership record of each VM
 	Alone   []string         `json:"alone"`   // the VMs that run unprotected on that host
 	Peers   []string         `json:"peers"`   // the other hosts that it knows
 	// Endpoint is the host's first endpoint of etcd.
@@ -198,8 +198,8 @@ func (s *survey) moveAll(ctx context.Context, site Site, nodes []string, move Mo
 
 // mergeRecords returns the newest ownership record of each VM. Hosts can contradict each other only
 // after something was forced, or after the restore of a backup.
-func (s *survey) mergeRecords(force bool) ([]arbiter.Record, error) {
-	newest := map[string]arbiter.Record{}
+func (s *survey) mergeRecords(force bool) ([]witness.Record, error) {
+	newest := map[string]witness.Record{}
 	for _, name := range s.listNodes() {
 		report := s.reports[name]
 		for _, r := range report.Records {

@@ -1,11 +1,11 @@
-// Package guestnet manages a VM's connections to the network on this host. Each network card has a
+// Package cards manages a VM's connections to the network on this host. Each network card has a
 // [Network], which consists of a path (the devices and filters in the kernel, see package
 // netfilter) and a data path (which compares and holds frames, see package proxy). [Cards] combines
 // the cards of one VM, and [Watch] repairs their paths.
 //
 // A path can be replaced while colod manages the VM: an adopted QEMU brings its own tap, and a
 // released QEMU takes its tap along.
-package guestnet
+package cards
 
 import (
 	"context"
