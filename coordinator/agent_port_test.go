@@ -30,7 +30,7 @@ func TestAgentPortBesideAnOlderHost(t *testing.T) {
 	expectPort := func(want bool) {
 		t.Helper()
 		p.protected("a", "b")
-		if a, b := p.VM("a").Traits().AgentPort, p.VM("b").Traits().AgentPort; a != want || b != want {
+		if a, b := p.QEMU("a").Traits().AgentPort, p.QEMU("b").Traits().AgentPort; a != want || b != want {
 			t.Fatalf("the primary has the port: %t, the secondary: %t, want %t", a, b, want)
 		}
 	}

@@ -29,7 +29,7 @@ func TestTwoArbiters(t *testing.T) {
 			p := newTestPair(t)
 			a := p.start("a")
 			p.awaitState("a", "solo", "speaker")
-			guest := p.VM("a")
+			guest := p.QEMU("a")
 
 			wrong := filepath.Join(p.Dir, "wrong")
 			f, err := witness.OpenFile(wrong)
@@ -56,7 +56,7 @@ func TestTwoArbiters(t *testing.T) {
 			if _, err := a.client.Ask(t.Context(), "g", pair.OpProtect, 0); err == nil || !strings.Contains(err.Error(), "b "+why+" host a") {
 				t.Errorf("protect: %v", err)
 			}
-			if b.role() == "solo" || b.role() == "primary" || !guest.Lives() || p.VM("a") != guest {
+			if b.role() == "solo" || b.role() == "primary" || !guest.Lives() || p.QEMU("a") != guest {
 				t.Error("the guest runs on the other node")
 			}
 
@@ -69,7 +69,7 @@ func TestTwoArbiters(t *testing.T) {
 			must.OK(t, os.Remove(kept))
 			p.start("b")
 			p.protected("a", "b")
-			if p.VM("a") != guest {
+			if p.QEMU("a") != guest {
 				t.Error("the guest was started anew")
 			}
 		})
@@ -85,7 +85,7 @@ func TestReplacedArbiter(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.protected("b", "a")
-	guest := p.VM("b")
+	guest := p.QEMU("b")
 	for _, n := range []string{"a", "b"} {
 		p.nodes[n].stop(t)
 	}
@@ -104,7 +104,7 @@ func TestReplacedArbiter(t *testing.T) {
 	p.awaitState("b", "solo", "speaker")
 	p.start("a")
 	p.protected("b", "a")
-	if p.VM("b") != guest {
+	if p.QEMU("b") != guest {
 		t.Error("the guest was started anew")
 	}
 }

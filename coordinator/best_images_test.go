@@ -22,7 +22,7 @@ func TestStartGoesToTheImages(t *testing.T) {
 	must.OK(t, err)
 	_, err = p.do("b", pair.OpStart)
 	must.OK(t, err)
-	if a := p.nodes["a"].node.roster.Driver("g"); a.VM() == nil || len(a.Config().Disks) != 2 {
+	if a := p.nodes["a"].node.roster.Driver("g"); a.QEMU() == nil || len(a.Config().Disks) != 2 {
 		t.Errorf("the VM does not run on a with both disks: %+v", a.Config().Disks)
 	}
 }

@@ -210,7 +210,7 @@ func TestHeldTakeoverFromThirdHost(t *testing.T) {
 	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{On: true})
 	must.OK(t, err)
 	p.await("b", "maintenance", func(s api.PairStatus) bool { return s.Maintenance != nil })
-	p.VM("a").Die("host lost") // first, because a colod of these tests ends in order
+	p.QEMU("a").Die("host lost") // first, because a colod of these tests ends in order
 	p.await("b", "the held takeover", func(s api.PairStatus) bool { return s.Peer.State == "idle" })
 	p.crash("a")
 	must.Come(t, "the loss of host a", func() bool { return !c.node.peers.Connected("a") && !p.nodes["b"].node.peers.Connected("a") })

@@ -250,7 +250,7 @@ func TestExpiresWhileProtected(t *testing.T) {
 	if err := b.node.checkCertificate(t.Context()); !errors.As(err, new(certs.ExpiryError)) || !strings.Contains(err.Error(), "expired on") {
 		t.Errorf("the status of b says %v", err)
 	}
-	p.VM("b").Die("signal: killed")
+	p.QEMU("b").Die("signal: killed")
 	p.await("a", "the cure", func(s api.PairStatus) bool {
 		return s.State == "solo" && strings.Contains(s.Reason, "renew the other host's certificate with colod cert renew")
 	})

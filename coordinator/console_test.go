@@ -55,7 +55,7 @@ func printed(t *testing.T, c io.Reader, text string) string {
 func TestConsole(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	must.OK(t, p.VM("a").Print("cut\nlast line\nlogin: "))
+	must.OK(t, p.QEMU("a").Print("cut\nlast line\nlogin: "))
 	near := p.open("a", len("last line\nlogin: ")+2, api.ConsolePlace{})
 	if near.Recent != int64(len("last line\nlogin: ")) || near.Node() != "a" {
 		t.Errorf("%d earlier bytes on node %s", near.Recent, near.Node())
@@ -79,7 +79,7 @@ func TestConsole(t *testing.T) {
 	// What was typed soon reaches both copies.
 	p.await("a", "a checkpoint for what was typed", func(s api.PairStatus) bool { return s.Checkpoints.Reasons["console input"] > 0 })
 
-	must.OK(t, p.VM("b").Print("printed as secondary\n"))
+	must.OK(t, p.QEMU("b").Print("printed as secondary\n"))
 	before := "cut\nlast line\nlogin: typed by 0\ntyped by 1\n"
 	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
 		b, err := os.ReadFile(filepath.Join(p.nodes["b"].node.roster.Driver("g").Console.Dir, "console.copy"))
@@ -90,14 +90,14 @@ func TestConsole(t *testing.T) {
 			t.Fatalf("the primary's log is not copied: %q, %v", b, err)
 		}
 	}
-	p.VM("a").Die("power lost")
+	p.QEMU("a").Die("power lost")
 	for _, c := range []*api.Console{near, far} {
 		if rest, err := io.ReadAll(c); len(rest) > 0 && err == nil {
 			t.Errorf("after the primary's end came %q", rest)
 		}
 	}
 	p.awaitState("b", "protected", "speaker")
-	must.OK(t, p.VM("b").Print("printed as primary\n"))
+	must.OK(t, p.QEMU("b").Print("printed as primary\n"))
 	for _, through := range []string{"a", "b"} {
 		c := p.open(through, 0, near.Place())
 		if got := printed(t, c, "\n"); got != "printed as primary\n" || c.Node() != "b" {
@@ -105,7 +105,7 @@ func TestConsole(t *testing.T) {
 		}
 		// A connection that broke for another reason misses nothing, and repeats nothing.
 		c.Close()
-		must.OK(t, p.VM("b").Print("more\n"))
+		must.OK(t, p.QEMU("b").Print("more\n"))
 		again := p.open(through, 0, c.Place())
 		if got := printed(t, again, "\n"); got != "more\n" {
 			t.Errorf("through %s, it goes on again with %q", through, got)

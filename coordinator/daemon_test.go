@@ -181,14 +181,14 @@ func (p *testPair) crash(name string) {
 	p.T.Helper()
 	n := p.nodes[name]
 	n.crashed.Store(true)
-	vm := p.VM(name)
+	qemu := p.QEMU(name)
 	// else the end of its streams may still make it claim
 	if p.arbiter == nil && n.cfg.Arbiter.Etcd != nil {
 		must.OK(p.T, n.node.arb.Close())
 	}
 	n.stop(p.T)
-	if vm != nil {
-		vm.Die("host lost")
+	if qemu != nil {
+		qemu.Die("host lost")
 	}
 }
 
@@ -232,7 +232,7 @@ func (p *testPair) protected(speaker, secondary string) {
 // awaitEnd waits until the host's QEMU has ended. The state changes before that.
 func (p *testPair) awaitEnd(node string) {
 	p.T.Helper()
-	for v, start := p.VM(node), time.Now(); v.Lives(); time.Sleep(5 * time.Millisecond) {
+	for v, start := p.QEMU(node), time.Now(); v.Lives(); time.Sleep(5 * time.Millisecond) {
 		if time.Since(start) > patience {
 			p.T.Fatalf("the VM of node %s lives on", node)
 		}
@@ -253,10 +253,10 @@ func TestProtectAndTakeOver(t *testing.T) {
 			if got := p.nodes["a"].role() + " " + p.nodes["b"].role(); got != "primary secondary" {
 				t.Fatalf("data paths are %s", got)
 			}
-			first := p.VM("b")
-			p.VM("a").Die("signal: killed")
+			first := p.QEMU("b")
+			p.QEMU("a").Die("signal: killed")
 			p.protected("b", "a")
-			if p.VM("b") != first {
+			if p.QEMU("b") != first {
 				t.Error("the guest was started anew")
 			}
 			st := p.await("b", "speaker b", func(s api.PairStatus) bool { return s.Speaker == "b" && s.Standby == "a" })
@@ -264,12 +264,12 @@ func TestProtectAndTakeOver(t *testing.T) {
 				t.Errorf("status %+v", st)
 			}
 			// And back, then the loss of the secondary.
-			p.VM("b").Die("signal: killed")
+			p.QEMU("b").Die("signal: killed")
 			p.protected("a", "b")
-			keep := p.VM("a")
-			p.VM("b").Die("signal: killed")
+			keep := p.QEMU("a")
+			p.QEMU("b").Die("signal: killed")
 			p.await("a", "generation 8", func(s api.PairStatus) bool { return s.Generation == 8 && s.State == "protected" })
-			if p.VM("a") != keep {
+			if p.QEMU("a") != keep {
 				t.Error("the speaker's guest was started anew")
 			}
 		})
@@ -336,7 +336,7 @@ func TestOperations(t *testing.T) {
 func TestPlannedEndIsNoFailover(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	p.VM("a").PowerOff()
+	p.QEMU("a").PowerOff()
 	st := p.awaitState("b", "stopped", "none")
 	p.awaitState("a", "stopped", "none")
 	if !strings.Contains(st.Reason, "guest-shutdown") {
@@ -349,9 +349,9 @@ func TestPlannedEndIsNoFailover(t *testing.T) {
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	vm := p.VM("a")
+	qemu := p.QEMU("a")
 	p.nodes["a"].stop(t)
-	if !vm.Lives() {
+	if !qemu.Lives() {
 		t.Fatal("the guest ended with colod")
 	}
 	if notes := p.nodes["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=VM g is protected: protected by host b\n") ||
@@ -363,7 +363,7 @@ func TestRestart(t *testing.T) {
 	}
 	p.start("a")
 	p.protected("a", "b")
-	if p.VM("a") != vm {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 	// The secondary's.
@@ -374,7 +374,7 @@ func TestRestart(t *testing.T) {
 	p.awaitState("a", "solo", "speaker")
 	p.start("b")
 	p.protected("a", "b")
-	if p.VM("a") != vm {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 }
@@ -386,7 +386,7 @@ func TestHungVMIsHandedOver(t *testing.T) {
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	v := p.VM("a")
+	v := p.QEMU("a")
 	v.Hang()
 	// its outcome does not matter
 	go p.nodes["a"].client.Ask(context.Background(), "g", pair.OpCheckpoint, -1)
@@ -566,7 +566,7 @@ func TestArbiterAway(t *testing.T) {
 	p.start("b")
 	p.protected("a", "b")
 	arb.away.Store(true)
-	p.VM("a").Die("signal: killed")
+	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
 	time.Sleep(100 * time.Millisecond) // it has had time for a mistake
 	if role := p.nodes["b"].role(); role != "secondary" {

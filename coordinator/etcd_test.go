@@ -70,7 +70,7 @@ func TestEtcd(t *testing.T) {
 
 	must.OK(t, c.Kill(0))
 	p.protected("a", "b")
-	p.VM("a").Die("signal: killed")
+	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
 	time.Sleep(100 * time.Millisecond) // it has had time for a mistake
 	if role := p.nodes["b"].role(); role != "secondary" {

@@ -71,7 +71,7 @@ func (d *Daemon) entry() registry.Node {
 	inMaintenance := 0
 	for _, drv := range d.roster.Drivers() {
 		e.Pairs = append(e.Pairs, drv.Name())
-		if drv.VM() != nil {
+		if drv.QEMU() != nil {
 			e.Running++
 		}
 		if drv.Maintained() {

@@ -25,7 +25,7 @@ func TestOnlyCopyIsNotFenced(t *testing.T) {
 	p.awaitProtection("h", 0)
 	p.mustSet("a", "h", "auto_protect", "false")
 	p.awaitValue("a", "h", "auto_protect", "false")
-	p.Hosts.VM(platform.VMDir(b.cfg.RunDir, "h")).Die("signal: killed")
+	p.Hosts.QEMU(platform.VMDir(b.cfg.RunDir, "h")).Die("signal: killed")
 	must.Come(t, "h alone on a", func() bool { st, _ := p.nodes["a"].node.PairStatus("h"); return st.State == "solo" })
 	p.cutPower("a")
 	p.awaitPair("b", "g", "the takeover of g", func(s api.PairStatus) bool { return s.State == "solo" })

@@ -15,7 +15,7 @@ import (
 func TestVMThatKVMCannotRun(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	v := p.VM("a")
+	v := p.QEMU("a")
 	v.Halt("internal-error")
 	p.protected("b", "a")
 	if v.Lives() {
@@ -28,7 +28,7 @@ func TestVMThatKVMCannotRun(t *testing.T) {
 func TestCrashedGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	v := p.VM("a")
+	v := p.QEMU("a")
 	v.Halt("guest-panicked")
 	st := p.await("a", "the crash in the status", func(s api.PairStatus) bool { return s.Halted != "" })
 	if st.State != "protected" || st.Paused || !strings.Contains(st.Reason, "crashed") {
@@ -45,7 +45,7 @@ func TestCrashedGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.await("a", "the guest after the reboot", func(s api.PairStatus) bool { return s.Halted == "" && s.State == "protected" })
-	if p.VM("a") != v {
+	if p.QEMU("a") != v {
 		t.Error("the VM was replaced")
 	}
 }
@@ -61,13 +61,13 @@ func TestRebootOfACrashedGuest(t *testing.T) {
 		p.launch(n)
 	}
 	p.protected("a", "b")
-	v := p.VM("a")
+	v := p.QEMU("a")
 	must.OK(t, v.Print("Kernel panic - not syncing\n"))
-	p.VM("b").Crash()
+	p.QEMU("b").Crash()
 	v.Crash()
 	p.await("a", "the crash in the status", func(s api.PairStatus) bool { return s.Halted != "" })
 	st := p.await("a", "the guest after the reboot", func(s api.PairStatus) bool { return s.Halted == "" && s.State == "protected" })
-	if p.VM("a") != v {
+	if p.QEMU("a") != v {
 		t.Error("the VM was replaced")
 	}
 	if len(st.Crashes) != 1 || st.Crashes[0].Kind != "panic" {
@@ -98,7 +98,7 @@ func TestCrashOfASecondaryOutlivesColod(t *testing.T) {
 	crashes := p.nodes["b"].node.roster.Driver("g").Crashes
 	_, err := p.do("a", pair.OpPause) // so no checkpoint comes
 	must.OK(t, err)
-	p.VM("b").Crash()
+	p.QEMU("b").Crash()
 	must.Come(t, "the note for the next colod", func() bool { return crashes.Present() == pair.CrashPanic })
 	_, err = p.do("a", pair.OpCont)
 	must.OK(t, err)

@@ -14,8 +14,8 @@ func (p *testPair) endHost(name string) {
 	p.hostEnds.Store(true)
 	p.nodes[name].stop(p.T)
 	p.hostEnds.Store(false)
-	if vm := p.VM(name); vm != nil {
-		vm.Die("signal: killed")
+	if qemu := p.QEMU(name); qemu != nil {
+		qemu.Die("signal: killed")
 	}
 }
 
@@ -24,7 +24,7 @@ func (p *testPair) endHost(name string) {
 func TestHostEnds(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 	p.nodes["a"].stop(t)
 	p.awaitState("b", "standby", "none")
 	if !guest.Lives() {
@@ -33,12 +33,12 @@ func TestHostEnds(t *testing.T) {
 	p.start("a")
 	p.protected("a", "b")
 
-	copied := p.VM("b")
+	copied := p.QEMU("b")
 	p.endHost("a")
 	p.await("b", "service alone", func(s api.PairStatus) bool { return s.Speaker == "b" && s.State == "solo" && s.EndsWithHost })
 	p.start("a")
 	p.protected("b", "a")
-	if p.VM("b") != copied {
+	if p.QEMU("b") != copied {
 		t.Error("the guest was started anew")
 	}
 }
@@ -52,14 +52,14 @@ func TestHostOfLoneGuestEnds(t *testing.T) {
 	if st := p.awaitState("a", "solo", "speaker"); !st.EndsWithHost {
 		t.Errorf("the status does not say that the guest ends with its host: %+v", st)
 	}
-	first := p.VM("a")
+	first := p.QEMU("a")
 	p.endHost("a")
 	if end := first.DeathReport(); !strings.Contains(end, "exit status 0") {
 		t.Errorf("the guest did not shut itself down: %s", end)
 	}
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
-	if second := p.VM("a"); second == first || !second.Lives() {
+	if second := p.QEMU("a"); second == first || !second.Lives() {
 		t.Error("the guest was not started again")
 	}
 }

@@ -109,7 +109,7 @@ func (p *testPair) switchOff(hosts ...string) {
 		vms := n.node.roster.PairNames()
 		n.stop(p.T)
 		for _, vm := range vms {
-			if v := p.Hosts.VM(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
+			if v := p.Hosts.QEMU(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
 				v.Die("host lost")
 			}
 		}

@@ -82,7 +82,7 @@ func newParted(t *testing.T) *restarting {
 	for _, host := range []string{"a", "b"} {
 		r.await(host, "parted disks", func(s api.PairStatus) bool { return s.Speaker == "a" && s.Disks != nil && s.Disks.Parted != "" })
 	}
-	r.first, r.starter = r.VM("a"), "b"
+	r.first, r.starter = r.QEMU("a"), "b"
 	return r
 }
 
@@ -173,8 +173,8 @@ func TestInterruptedDrain(t *testing.T) {
 				}
 				r.first = nil
 				r.awaitNewVM(hosts, nil, func(s api.PairStatus) bool {
-					st, err := r.VM(s.Node).QueryStatus(t.Context())
-					return err == nil && st.Running && (r.VM(s.Node).Continues(first) || step == "moved" && fault == "power b")
+					st, err := r.QEMU(s.Node).QueryStatus(t.Context())
+					return err == nil && st.Running && (r.QEMU(s.Node).Continues(first) || step == "moved" && fault == "power b")
 				})
 			})
 		}

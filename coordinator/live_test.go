@@ -32,7 +32,7 @@ var liveValues = map[string]string{
 func TestSettingsKeepTheProtection(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	before, primary, secondary := p.awaitProtection("g", 0), p.VM("a"), p.VM("b")
+	before, primary, secondary := p.awaitProtection("g", 0), p.QEMU("a"), p.QEMU("b")
 	for key := range p.nodes["a"].node.roster.Driver("g").Config().ListValues() {
 		when := policy.FindEffect(key).When
 		if isLive := (when == policy.AtOnce || when == policy.NextCopy) && policy.Allows(policy.Setting, key); isLive != (liveValues[key] != "") {
@@ -58,11 +58,11 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 		p.awaitValue("b", "g", key, value)
 	}
 	st := p.awaitProtection("g", 0)
-	if st.Generation != before.Generation || p.VM("a") != primary || p.VM("b") != secondary || st.Mode != "epoch" || st.GraceMS != 40_000 {
+	if st.Generation != before.Generation || p.QEMU("a") != primary || p.QEMU("b") != secondary || st.Mode != "epoch" || st.GraceMS != 40_000 {
 		t.Fatalf("generation %d, and then %+v\n%s", before.Generation, st, p.nodes["a"].log)
 	}
 	primary.Die("lost")
-	if st := p.awaitState("b", "solo", "speaker"); p.VM("b") != secondary || st.Mode != "epoch" {
+	if st := p.awaitState("b", "solo", "speaker"); p.QEMU("b") != secondary || st.Mode != "epoch" {
 		t.Errorf("after the takeover: %+v", st)
 	}
 	p.mustSet("a", "g", "auto_protect", "on")
@@ -133,12 +133,12 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 func TestDrainedHostKeepsItsVMRunning(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a, vm := p.nodes["a"], p.VM("a")
+	a, qemu := p.nodes["a"], p.QEMU("a")
 	must.OK(t, statedir.WriteDrain(a.cfg.StateDir, hostapi.DrainState{Drained: true}))
 	if _, err := a.client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "keeps running, because it would not be started again: host a is drained") {
 		t.Errorf("a restart: %v", err)
 	}
-	if p.protected("a", "b"); p.VM("a") != vm {
+	if p.protected("a", "b"); p.QEMU("a") != qemu {
 		t.Error("the VM was shut down")
 	}
 }

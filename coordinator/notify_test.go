@@ -109,17 +109,17 @@ func TestEachOutageIsReported(t *testing.T) {
 		}, event: "booted", reason: "It was down for"},
 		"the only host dies and returns": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("b") },
 			event: "booted", reason: "g started on host b, because it had gone down with host b."},
-		"both QEMUs are killed": {cause: func(p outage) { a, b := p.VM("a"), p.VM("b"); a.Hang(); b.Hang(); a.Die("killed"); b.Die("killed") },
+		"both QEMUs are killed": {cause: func(p outage) { a, b := p.QEMU("a"), p.QEMU("b"); a.Hang(); b.Hang(); a.Die("killed"); b.Die("killed") },
 			event: "booted", reason: "because"},
 		"the daemons restart meanwhile": {cause: func(p outage) {
-			vm := p.VM("b")
+			qemu := p.QEMU("b")
 			p.nodes["a"].stop(p.T)
 			p.awaitState("b", "solo", "speaker")
 			p.nodes["b"].stop(p.T)
-			vm.Die("killed")
+			qemu.Die("killed")
 			p.run("b", "a")
 		}, event: "booted", reason: "had gone down while colod was stopped on host b."},
-		"the VM crashes": {cause: func(p outage) { p.VM("a").Crash(); p.VM("b").Crash() },
+		"the VM crashes": {cause: func(p outage) { p.QEMU("a").Crash(); p.QEMU("b").Crash() },
 			event: notify.Crashed, reason: "g rebooted, because its operating system crashed on host b."},
 		"the VM stays down": {cause: leaveDown, event: string(notify.NotServed), isBannerBehind: true},
 		"the VM is down again, and only the other host saw it served": {cause: func(p outage) {
@@ -171,7 +171,7 @@ func TestEachOutageIsReported(t *testing.T) {
 			}
 			p.run("a", "b")
 			p.protected("a", "b")
-			p.VM("a").Die("killed")
+			p.QEMU("a").Die("killed")
 			p.protected("b", "a")
 			p.await(notify.TakenOver)
 			p.forget() // a slow first start is reported too
@@ -263,7 +263,7 @@ func TestTimeLost(t *testing.T) {
 		e := b.peers.Peer("a")
 		return e != nil && e.Updated.After(sent) && st.TimeLostMS == 0
 	})
-	p.VM("a").Die("killed")
+	p.QEMU("a").Die("killed")
 	p.await("b", "the lost time after the takeover", func(st api.PairStatus) bool { return st.TimeLostMS >= lost })
 }
 

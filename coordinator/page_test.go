@@ -122,7 +122,7 @@ func TestPageInChromium(t *testing.T) {
 				return "", nil
 			},
 			"fail": func(reason string) (string, error) {
-				p.VM("a").Die(reason)
+				p.QEMU("a").Die(reason)
 				return "", nil
 			},
 			"protected again": func(string) (string, error) {

@@ -24,7 +24,7 @@ func TestHostThatIsTooOld(t *testing.T) {
 			}
 			cure := "host " + old + " has colod test, which is too old: upgrade that host to e72ed8ef first"
 			p.await("a", "the refusal", func(s api.PairStatus) bool { return s.State == "solo" && strings.Contains(s.Reason, cure) })
-			qemu := p.VM("a")
+			qemu := p.QEMU("a")
 			for _, name := range []string{"a", "b"} {
 				p.await(name, "the cure in the verdict", func(s api.PairStatus) bool {
 					return s.Peer.Up && s.Speaker == "a" && s.Standby == "" && s.Verdict != nil && strings.Contains(s.Verdict.Why, cure)
@@ -33,7 +33,7 @@ func TestHostThatIsTooOld(t *testing.T) {
 					t.Errorf("host %s has lost the other host:\n%s", name, log)
 				}
 			}
-			if p.nodes["b"].node.roster.Driver("g").VM() != nil {
+			if p.nodes["b"].node.roster.Driver("g").QEMU() != nil {
 				t.Error("host b has a QEMU")
 			}
 			other := map[string]string{"a": "b", "b": "a"}[old]
@@ -45,7 +45,7 @@ func TestHostThatIsTooOld(t *testing.T) {
 			p.nodes[old].stop(t)
 			p.start(old)
 			p.protected("a", "b")
-			if p.VM("a") != qemu {
+			if p.QEMU("a") != qemu {
 				t.Error("the VM has not kept its QEMU")
 			}
 		})

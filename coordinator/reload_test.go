@@ -83,7 +83,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	for _, order := range [][]string{{"a", "b"}, {"b", "a"}} {
 		t.Run(order[0]+" first", func(t *testing.T) {
 			p := newProtectedPair(t)
-			g, primary, secondary := p.awaitProtection("g", 0), p.VM("a"), p.VM("b")
+			g, primary, secondary := p.awaitProtection("g", 0), p.QEMU("a"), p.QEMU("b")
 			h := p.describeSecondPair("br0", "")
 			for _, node := range order {
 				p.expectReload(node, h, api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Applied: true})
@@ -113,7 +113,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 					t.Errorf("node %s has %+v after %+v", node, left, changes)
 				}
 			}
-			if now := p.awaitProtection("g", 0); now.Generation != g.Generation || p.VM("a") != primary || p.VM("b") != secondary {
+			if now := p.awaitProtection("g", 0); now.Generation != g.Generation || p.QEMU("a") != primary || p.QEMU("b") != secondary {
 				t.Errorf("g was touched: generation %d, then %d", g.Generation, now.Generation)
 			}
 		})
@@ -125,7 +125,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 func TestReloadKeepsTheGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	st, guest := p.awaitProtection("g", 0), p.VM("a")
+	st, guest := p.awaitProtection("g", 0), p.QEMU("a")
 	for i := range 5 {
 		p.PairYAML = fmt.Sprintf("    state: {encryption: %s}\n", []string{"plain", "tls"}[i%2])
 		done := make(chan error, len(p.nodes))
@@ -139,14 +139,14 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 		for range p.nodes {
 			must.OK(t, <-done)
 		}
-		if st = p.awaitProtection("g", st.Generation); st.Speaker != "a" || p.VM("a") != guest || !guest.Lives() {
+		if st = p.awaitProtection("g", st.Generation); st.Speaker != "a" || p.QEMU("a") != guest || !guest.Lives() {
 			t.Fatalf("the guest was moved or started anew: %+v\n%s", st, p.nodes["a"].log)
 		}
 	}
-	copied := p.VM("b")
+	copied := p.QEMU("b")
 	guest.Die("lost")
 	p.protected("b", "a")
-	if p.VM("b") != copied {
+	if p.QEMU("b") != copied {
 		t.Error("the guest was started anew")
 	}
 }
@@ -249,13 +249,13 @@ func TestReloadOnASpare(t *testing.T) {
 	p.start("c")
 	p.start("a")
 	p.protected("a", "c")
-	before, guest := p.awaitState("a", "protected", "speaker"), p.VM("a")
+	before, guest := p.awaitState("a", "protected", "speaker"), p.QEMU("a")
 	p.Nodes = []string{"a", "b", "c"}
 	if changes := p.reload("c", ""); len(changes) == 0 || changes[0].Kind != api.ConfigAdded || !changes[0].Applied {
 		t.Fatalf("%+v", changes)
 	}
 	p.await("a", "protection by the new entry", func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > before.Generation })
-	if tap := p.nodes["c"].node.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.VM("a") != guest {
+	if tap := p.nodes["c"].node.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.QEMU("a") != guest {
 		t.Errorf("the tap is %s, or the guest was started anew", tap)
 	}
 	if _, err := os.Stat(filepath.Join(p.nodes["c"].cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {
@@ -274,13 +274,13 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 	p.protected("a", "b")
 	_, err := b.client.Maintenance(t.Context(), true, "a new switch")
 	must.OK(t, err)
-	last := p.VM("b")
+	last := p.QEMU("b")
 	p.crash("a")
 	p.await("b", "the loss of a", func(s api.PairStatus) bool { return !s.Peer.Up })
 	p.expectReload("b", "    state: {encryption: plain}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"state"}, Reason: "last copy"})
 	_, err = b.client.Maintenance(t.Context(), false, "")
 	must.OK(t, err)
-	if p.awaitState("b", "solo", "speaker"); p.VM("b") != last || !last.Lives() {
+	if p.awaitState("b", "solo", "speaker"); p.QEMU("b") != last || !last.Lives() {
 		t.Error("the last copy was ended")
 	}
 }

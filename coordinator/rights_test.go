@@ -79,7 +79,7 @@ func (p *testPair) plantSecrets() {
 		st, err := a.client.ReportStats(p.T.Context(), "g")
 		return err == nil && st.Reports.Written == 1 && s.State == "protected"
 	})
-	must.OK(p.T, p.VM("a").Print("generated password: "+secretTwin+"\n"))
+	must.OK(p.T, p.QEMU("a").Print("generated password: "+secretTwin+"\n"))
 }
 
 // remoteSite is a protected VM whose hosts serve the API over TLS.

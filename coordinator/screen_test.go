@@ -96,7 +96,7 @@ func TestScreen(t *testing.T) {
 		for _, c := range all {
 			talk(c)
 		}
-		p.VM(primary).Die("power lost")
+		p.QEMU(primary).Die("power lost")
 		for _, c := range all {
 			if rest, err := io.ReadAll(c); len(rest) > 0 && err == nil {
 				t.Errorf("after the primary's end came %q", rest)

@@ -98,7 +98,7 @@ func TestChangesAtOnce(t *testing.T) {
 	p.startEtcd()
 	p.start("a")
 	p.start("b")
-	before, guest := p.awaitProtection("g", 0), p.VM("a")
+	before, guest := p.awaitProtection("g", 0), p.QEMU("a")
 	var wg sync.WaitGroup
 	for node, rule := range map[string]string{"a": "{name: a, port: 1, header: Date}", "b": "{name: b, port: 2, header: Date}"} {
 		wg.Go(func() {
@@ -114,7 +114,7 @@ func TestChangesAtOnce(t *testing.T) {
 			return d != nil && len(d.Config().Tolerances) == 2
 		})
 	}
-	if st := p.awaitProtection("g", 0); st.Generation != before.Generation || p.VM("a") != guest {
+	if st := p.awaitProtection("g", 0); st.Generation != before.Generation || p.QEMU("a") != guest {
 		t.Error("the guest was copied or started anew")
 	}
 }

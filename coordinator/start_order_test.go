@@ -37,7 +37,7 @@ func (p *testPair) cutPower(names ...string) {
 		n := p.nodes[name]
 		n.stop(p.T)
 		for _, vm := range []string{"g", "h"} {
-			if v := p.Hosts.VM(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
+			if v := p.Hosts.QEMU(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
 				v.Die("host lost")
 			}
 		}
@@ -101,18 +101,18 @@ func TestStartOrderDelaysOnlyAnAutomaticBoot(t *testing.T) {
 	st := p.awaitProtection("g", 0)
 	p.cutPower(st.Speaker)
 	p.awaitPair(st.Standby, "g", "the takeover", func(s api.PairStatus) bool { return s.State == "solo" })
-	first := p.VM(st.Standby)
+	first := p.QEMU(st.Standby)
 	first.Die("crashed")
-	must.Come(t, "the restart", func() bool { return p.VM(st.Standby) != first })
+	must.Come(t, "the restart", func() bool { return p.QEMU(st.Standby) != first })
 }
 
-// brokenVM fails the launches of one VM.
-type brokenVM struct {
+// brokenQEMU fails the launches of one VM.
+type brokenQEMU struct {
 	error
 	name string
 }
 
-func (b brokenVM) Spares(p *config.Pair) bool { return p.Name != b.name }
+func (b brokenQEMU) Spares(p *config.Pair) bool { return p.Name != b.name }
 
 func TestVMThatCannotStartBlocksNoOther(t *testing.T) {
 	was := roster.OrderPatience
@@ -122,7 +122,7 @@ func TestVMThatCannotStartBlocksNoOther(t *testing.T) {
 	p.cutPower("a", "b")
 	for _, name := range []string{"a", "b"} {
 		n := p.prepare(name)
-		n.plat.FailLaunches(brokenVM{errors.New("no such image"), "h"})
+		n.plat.FailLaunches(brokenQEMU{errors.New("no such image"), "h"})
 		p.launch(n)
 	}
 	p.awaitWaiting()

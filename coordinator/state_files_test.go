@@ -168,12 +168,12 @@ func TestRunningVMIsAdoptedWithItsSettings(t *testing.T) {
 	p, _ := newLoneVM(t)
 	a := p.start("a")
 	p.awaitStart("a", 128<<20)
-	vm := p.VM("a")
+	qemu := p.QEMU("a")
 	a.stop(t)
 	must.OK(t, os.WriteFile(p.statePath("a", "site"), nil, 0o600))
 	a = p.start("a")
 	p.awaitState("a", "solo", "speaker")
-	if got := a.node.roster.Driver("g").Config().VM.Memory.String(); got != "128M" || p.VM("a") != vm || strings.Contains(a.log.String(), "the configuration has changed") {
+	if got := a.node.roster.Driver("g").Config().VM.Memory.String(); got != "128M" || p.QEMU("a") != qemu || strings.Contains(a.log.String(), "the configuration has changed") {
 		t.Errorf("the VM was adopted with %s, or by a second driver:\n%s", got, a.log)
 	}
 }
@@ -187,7 +187,7 @@ func TestSpareKeepsItsVM(t *testing.T) {
 	p.start("c")
 	p.start("a")
 	p.protected("a", "c")
-	vm := p.VM("c")
+	qemu := p.QEMU("c")
 	p.crash("a")
 	for _, how := range []string{"missing", "cut off"} {
 		p.awaitState("c", "solo", "speaker")
@@ -195,7 +195,7 @@ func TestSpareKeepsItsVM(t *testing.T) {
 		must.OK(t, damages[how](p.statePath("c", "guests/g"), nil))
 		p.start("c")
 	}
-	if p.awaitState("c", "solo", "speaker"); p.VM("c") != vm {
+	if p.awaitState("c", "solo", "speaker"); p.QEMU("c") != qemu {
 		t.Error("the VM was started anew")
 	}
 }

@@ -67,7 +67,7 @@ func TestStopWithGuests(t *testing.T) {
 	}
 	second := p.await("a", "protection", func(s api.PairStatus) bool { return s.State == "protected" }).Standby
 	third := map[string]string{"b": "c", "c": "b"}[second]
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 	p.awaitState(third, "standby", "none")
 	stop(third)
 	if st := p.awaitState("a", "protected", "speaker"); st.Standby != second {
@@ -75,7 +75,7 @@ func TestStopWithGuests(t *testing.T) {
 	}
 	stop(second)
 	p.awaitState("a", "solo", "speaker")
-	if p.VM("a") != guest {
+	if p.QEMU("a") != guest {
 		t.Error("the guest was started anew")
 	}
 	p.start(third)
@@ -121,7 +121,7 @@ func TestStopWithoutArbiter(t *testing.T) {
 			}
 			b := p.start("b")
 			p.protected("a", "b")
-			guest, copied := p.VM("a"), p.VM("b")
+			guest, copied := p.QEMU("a"), p.QEMU("b")
 			unknown.away.Store(true)
 			close(failing.away)
 			a.stop(t)
@@ -145,7 +145,7 @@ func TestStopWithoutArbiter(t *testing.T) {
 			}
 			unknown.away.Store(false)
 			p.protected("a", "b")
-			if p.VM("a") != guest {
+			if p.QEMU("a") != guest {
 				t.Error("the guest was started anew")
 			}
 		})
@@ -164,7 +164,7 @@ func TestSecondaryStopsWithoutArbiter(t *testing.T) {
 	p.start("a")
 	b := p.start("b")
 	p.protected("a", "b")
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 	arb.away.Store(true)
 	b.stop(t)
 	if st := p.awaitState("a", "solo", "speaker"); st.Standby != "b" {
@@ -180,7 +180,7 @@ func TestSecondaryStopsWithoutArbiter(t *testing.T) {
 	}
 	arb.away.Store(false)
 	p.protected("a", "b")
-	if p.VM("a") != guest {
+	if p.QEMU("a") != guest {
 		t.Error("the guest was started anew")
 	}
 }

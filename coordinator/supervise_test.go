@@ -48,7 +48,7 @@ func TestSupervision(t *testing.T) {
 	}
 	_, goOn := n.stick("g")
 	defer goOn()
-	p.VM("b").Die("signal: killed")
+	p.QEMU("b").Die("signal: killed")
 	until("the loop is missed", func() bool { return len(a.sup.Vital(0)) == 1 })
 	if dead := a.sup.Vital(0); len(dead) != 1 || dead[0] != loop {
 		t.Errorf("%v do not answer", dead)

@@ -42,19 +42,19 @@ func TestThreeNodes(t *testing.T) {
 	second := st.Standby
 	third := map[string]string{"b": "c", "c": "b"}[second]
 	p.awaitState(third, "standby", "none")
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 	p.nodes[second].stop(t)
 	p.await("a", "protection by the third node", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == third })
 	p.awaitState(third, "protected", "secondary")
-	if p.VM("a") != guest {
+	if p.QEMU("a") != guest {
 		t.Error("the guest was started anew")
 	}
-	copied := p.VM(third)
+	copied := p.QEMU(third)
 	p.crash("a")
 	p.await(third, "service alone", func(s api.PairStatus) bool { return s.State == "solo" && s.Speaker == third })
 	p.start(second)
 	p.await(third, "protection by the second node", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == second })
-	if p.VM(third) != copied {
+	if p.QEMU(third) != copied {
 		t.Error("the guest was started anew")
 	}
 	p.start("a")
@@ -103,7 +103,7 @@ func TestSpare(t *testing.T) {
 	p.start("a")
 	p.await("a", "protection by the spare node", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == "c" })
 	p.awaitState("c", "protected", "secondary")
-	copied := p.VM("c")
+	copied := p.QEMU("c")
 	p.crash("a")
 	p.await("c", "service by the spare node", func(s api.PairStatus) bool { return s.State == "solo" && s.Speaker == "c" })
 
@@ -111,7 +111,7 @@ func TestSpare(t *testing.T) {
 	c.stop(t)
 	c = p.start("c")
 	p.await("c", "service by the spare node", func(s api.PairStatus) bool { return s.State == "solo" && s.Speaker == "c" })
-	if p.VM("c") != copied || !copied.Lives() {
+	if p.QEMU("c") != copied || !copied.Lives() {
 		t.Error("the guest was started anew")
 	}
 
@@ -314,7 +314,7 @@ func TestFencing(t *testing.T) {
 func TestPlannedOperations(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 	do := func(node string, op pair.Op, req api.OpRequest) *api.PairStatus {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -333,7 +333,7 @@ func TestPlannedOperations(t *testing.T) {
 	p.await("a", "the guest going on", func(s api.PairStatus) bool { return !s.Paused && s.State == "protected" })
 	do("a", pair.OpReboot, api.OpRequest{})
 	p.protected("a", "b")
-	if p.VM("a") != guest {
+	if p.QEMU("a") != guest {
 		t.Error("the guest was started anew")
 	}
 	for req, want := range map[api.OpRequest]string{
@@ -364,14 +364,14 @@ func TestPlannedOperations(t *testing.T) {
 func TestSwitchover(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	copied := p.VM("b")
+	copied := p.QEMU("b")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if _, err := p.nodes["a"].client.Do(ctx, "g", pair.OpSwitchover, api.OpRequest{}); err != nil {
 		t.Fatalf("switchover: %v\n%s\n%s", err, p.nodes["a"].log, p.nodes["b"].log)
 	}
 	p.protected("b", "a")
-	if p.VM("b") != copied {
+	if p.QEMU("b") != copied {
 		t.Error("the guest was started anew")
 	}
 }
@@ -420,7 +420,7 @@ func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	p := newProtectedPair(t)
 	stuck, goOn := p.nodes["a"].stick("g")
 	defer goOn()
-	p.VM("b").Die("signal: killed")
+	p.QEMU("b").Die("signal: killed")
 	<-stuck
 	told := make(chan struct{})
 	go func() { p.nodes["a"].node.HandleUp("b"); close(told) }()

@@ -93,7 +93,7 @@ func TestTimelineOfOperations(t *testing.T) {
 	must.OK(t, err)
 	s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by host b.")
 	s.protected("a", "b")
-	s.VM("a").PowerOff()
+	s.QEMU("a").PowerOff()
 	s.expect("ab", "g was shut down by its own operating system.")
 	s.awaitState("b", "stopped", "none")
 	_, err = s.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Set: map[string]string{"vm.grace": "41s"}})
@@ -114,7 +114,7 @@ func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
 			s.expect("ab", "g started on host a.", "g is protected by host b.")
 			r.holdAfter(pressed, func() { restart(r) })
 			r.nodes["b"].plat.FailLaunches(errors.New("not before the restart"))
-			r.VM("b").PowerOff()
+			r.QEMU("b").PowerOff()
 			r.await("a", "the end of the secondary", func(s api.PairStatus) bool { return s.State == "solo" })
 			r.release()
 			must.OK(t, <-r.done)
@@ -132,7 +132,7 @@ func TestTimelineOfFaults(t *testing.T) {
 	s.start("b")
 	s.protected("a", "b")
 	s.expect("ab", "g started on host a.", "g is protected by host b.")
-	s.VM("a").Die("signal: killed")
+	s.QEMU("a").Die("signal: killed")
 	s.expect("ab", "g moved to host b, because its QEMU on host a ended unexpectedly. Clients waited N s. Connections stayed open.", "g is protected by host a.")
 	s.protected("b", "a")
 
@@ -140,7 +140,7 @@ func TestTimelineOfFaults(t *testing.T) {
 	s.awaitHeartbeat("a", "b")
 	s.crash("b")
 	s.expect("a", "Host b stopped answering.", "g moved to host a, because host b stopped answering. Clients waited N s. Connections stayed open.")
-	s.VM("a").Die("signal: killed")
+	s.QEMU("a").Die("signal: killed")
 	s.expect("a", "g was restarted on host a, because its QEMU on host a ended unexpectedly.")
 	s.start("b")
 	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by host b.")
@@ -177,7 +177,7 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 	s.start("b")
 	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by host b.")
 	s.protected("a", "b")
-	s.VM("a").Halt("internal-error")
+	s.QEMU("a").Halt("internal-error")
 	s.expect("ab", "g moved to host b, because its copy on host a stopped responding. Connections stayed open.", "g is protected by host a.")
 	s.protected("b", "a")
 	must.OK(t, s.nodes["b"].node.HandOver(t.Context(), patience))
@@ -221,7 +221,7 @@ func TestForcedRestartIsNoFault(t *testing.T) {
 	if got := r.countFaults("a"); got != "0" {
 		t.Errorf("%q faults after a restart", got)
 	}
-	r.VM("a").Die("signal: killed")
+	r.QEMU("a").Die("signal: killed")
 	s.expect("a", "g was restarted on host a, because its QEMU on host a ended unexpectedly.")
 	if got := r.countFaults("a"); got != "1" {
 		t.Errorf("%q faults after the end of QEMU", got)

@@ -64,9 +64,9 @@ func (d *Daemon) newTrial() *trial.Node {
 			}
 			return 0
 		},
-		VM: func(name string) (*platform.Running, bool) {
+		QEMU: func(name string) (*platform.Running, bool) {
 			if drv := d.roster.Driver(name); drv != nil {
-				return drv.VM(), drv.Role() == pair.Speaker
+				return drv.QEMU(), drv.Role() == pair.Speaker
 			}
 			return nil, false
 		},

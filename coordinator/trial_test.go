@@ -73,7 +73,7 @@ func (p *testPair) noTrial() {
 func TestTrial(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	before, own := p.await("a", "a status", func(api.PairStatus) bool { return true }), p.VM("a")
+	before, own := p.await("a", "a status", func(api.PairStatus) bool { return true }), p.QEMU("a")
 	begun, err := p.begin("a", api.TrialRequest{Bridge: "br9"})
 	must.OK(t, err)
 	if got := []string{begun.Nodes[0].Node, begun.Nodes[1].Node}; !slices.Equal(got, []string{"a", "b"}) {
@@ -92,7 +92,7 @@ func TestTrial(t *testing.T) {
 	p.noTrial()
 	p.protected("a", "b")
 	after := p.await("a", "a status", func(api.PairStatus) bool { return true })
-	if after.Generation != before.Generation || p.VM("a") != own || !own.Lives() {
+	if after.Generation != before.Generation || p.QEMU("a") != own || !own.Lives() {
 		t.Errorf("the other pair has changed: %+v, before %+v", after, before)
 	}
 	if err := p.nodes["b"].client.EndTrial(context.Background()); err != nil {

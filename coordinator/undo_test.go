@@ -41,7 +41,7 @@ func TestTypoKeepsTheVM(t *testing.T) {
 	need.QEMU(t)
 	t.Parallel()
 	p := newProtectedPair(t)
-	vm := p.VM("a")
+	qemu := p.QEMU("a")
 	if _, err := p.set("b", "g", "cpu", "westmere"); err == nil || !strings.Contains(err.Error(), "nothing was changed: host b: vm.cpu: QEMU refuses") {
 		t.Errorf("set: %v", err)
 	}
@@ -56,7 +56,7 @@ func TestTypoKeepsTheVM(t *testing.T) {
 	if _, err := p.set("a", "", "backup.to", filepath.Join(p.Dir, "typo")); err == nil || !strings.Contains(err.Error(), "there is no directory") {
 		t.Errorf("backup.to: %v", err)
 	}
-	if s := p.nodes["b"].node.roster.Site(t.Context()); len(s.Settings) > 0 || p.VM("a") != vm || !vm.Lives() {
+	if s := p.nodes["b"].node.roster.Site(t.Context()); len(s.Settings) > 0 || p.QEMU("a") != qemu || !qemu.Lives() {
 		t.Errorf("settings: %+v", s.Settings)
 	}
 }
@@ -195,12 +195,12 @@ func TestWrongBridgeInTheFile(t *testing.T) {
 func TestRestartNeedsItsFiles(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	cd, vm := filepath.Join(p.Dir, "iso", "tools.iso"), p.VM("a")
+	cd, qemu := filepath.Join(p.Dir, "iso", "tools.iso"), p.QEMU("a")
 	must.OK(t, os.Mkdir(filepath.Dir(cd), 0o700))
 	must.OK(t, os.WriteFile(cd, qemutest.MakeCD("CD"), 0o600))
 	p.mustSet("a", "g", "cdroms", cd)
 	must.OK(t, os.Remove(cd))
-	if _, err := p.nodes["a"].client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "the VM keeps running") || !vm.Lives() {
+	if _, err := p.nodes["a"].client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "the VM keeps running") || !qemu.Lives() {
 		t.Errorf("restart: %v", err)
 	}
 	must.OK(t, os.WriteFile(cd, []byte("CD"), 0o600))

@@ -62,7 +62,7 @@ type restarting struct {
 	*testPair
 	gates map[string]*gatedArbiter
 	away  atomic.Bool
-	first *platformtest.VM
+	first *platformtest.QEMU
 	done  chan error // the outcome of the command
 
 	starter string // the host that is to start the VM again
@@ -96,7 +96,7 @@ func newRestarting(t *testing.T, kind string) *restarting {
 	} else {
 		r.protected("a", "b")
 	}
-	r.first = r.VM("a")
+	r.first = r.QEMU("a")
 	return r
 }
 
@@ -201,15 +201,15 @@ func (r *restarting) release() {
 
 // awaitNewVM waits until one of the hosts serves a VM that has booted since first, and that is as
 // wanted.
-func (r *restarting) awaitNewVM(hosts string, copied *platformtest.VM, wanted func(api.PairStatus) bool) {
+func (r *restarting) awaitNewVM(hosts string, copied *platformtest.QEMU, wanted func(api.PairStatus) bool) {
 	r.T.Helper()
 	var last []string
 	for began := time.Now(); time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 		last = nil
 		for host := range strings.SplitSeq(hosts, "") {
 			st, ok := r.nodes[host].node.PairStatus("g")
-			vm := r.VM(host)
-			if ok && st.Role == "speaker" && (st.State == "solo" || st.Protected()) && vm != r.first && vm != copied && vm.Lives() && wanted(st) {
+			qemu := r.QEMU(host)
+			if ok && st.Role == "speaker" && (st.State == "solo" || st.Protected()) && qemu != r.first && qemu != copied && qemu.Lives() && wanted(st) {
 				return
 			}
 			last = append(last, fmt.Sprintf("%s: %s: %s\n%s", host, st.State, st.Reason, r.nodes[host].log))
@@ -248,7 +248,7 @@ func TestInterruptedRestart(t *testing.T) {
 				need.RunCase(t, op.name+"/"+step+"/"+fault, func(t *testing.T) {
 					t.Parallel()
 					r := newRestarting(t, op.kind)
-					copied, hosts := r.VM("b"), "ab"
+					copied, hosts := r.QEMU("b"), "ab"
 					r.holdAfter(step, func() { op.command(r) })
 					switch fault {
 					case "stop":
@@ -287,7 +287,7 @@ func TestInterruptedRestart(t *testing.T) {
 func TestSlowReboot(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, protectedVM)
-	copied := r.VM("b")
+	copied := r.QEMU("b")
 	r.first.Lock()
 	r.restart("b", api.OpRequest{Orderly: true, Grace: "20ms"})
 	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "has not shut down within 20ms") || !r.first.Lives() {
@@ -303,7 +303,7 @@ func TestSlowReboot(t *testing.T) {
 func TestDefaultsSpareASlowVM(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, protectedVM)
-	copied := r.VM("b")
+	copied := r.QEMU("b")
 	r.first.Lock()
 	for _, op := range []pair.Op{pair.OpStop, pair.OpDelete, "restart"} {
 		_, err := r.nodes["b"].client.Do(t.Context(), "g", op, api.OpRequest{})
@@ -323,7 +323,7 @@ func TestDrainDuringReboot(t *testing.T) {
 		t.Run(host, func(t *testing.T) {
 			t.Parallel()
 			r := newRestarting(t, kind)
-			copied := r.VM("b")
+			copied := r.QEMU("b")
 			r.holdAfter(pressed, r.reboot)
 			answer, err := r.nodes["a"].client.Open(t.Context(), http.MethodPost, hostapi.DrainRoute, hostapi.DrainState{Drained: true})
 			must.OK(t, err)
@@ -339,7 +339,7 @@ func TestDrainDuringReboot(t *testing.T) {
 func TestMoveDuringReboot(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, protectedVM)
-	copied := r.VM("b")
+	copied := r.QEMU("b")
 	copied.Lock()
 	r.holdAfter(pressed, r.reboot)
 	_, err := r.do("a", pair.OpSwitchover)
@@ -388,7 +388,7 @@ func TestShutdownOverridesRestart(t *testing.T) {
 						slices.ContainsFunc(entries, func(e timeline.Entry) bool { return e.Cause == timeline.Reboot }) {
 						t.Errorf("the events name a reboot: %+v", entries)
 					}
-					if err := <-r.done; err == nil || r.VM("a") != r.first {
+					if err := <-r.done; err == nil || r.QEMU("a") != r.first {
 						t.Errorf("the reboot ends with %v", err)
 					}
 				})
@@ -449,7 +449,7 @@ func TestOldWish(t *testing.T) {
 	r.boot("a")
 	must.Come(t, "the end of the old restore", func() bool { return strings.Contains(r.nodes["a"].log.String(), "a rollback was interrupted") })
 	r.expectOff("a")
-	if r.readDisk() != "n" || r.VM("a") != r.first {
+	if r.readDisk() != "n" || r.QEMU("a") != r.first {
 		t.Errorf("the disk is %q", r.readDisk())
 	}
 }
@@ -492,7 +492,7 @@ func TestDamagedWish(t *testing.T) {
 func TestRebootWithoutRoomForTheWish(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, protectedVM)
-	copied := r.VM("b")
+	copied := r.QEMU("b")
 	must.OK(t, os.MkdirAll(filepath.Join(r.wishFile("a"), "x"), 0o700))
 	r.holdAfter(pressed, r.reboot)
 	must.Come(t, "the wish on b", func() bool { return r.readWish("b") != "" })
@@ -553,7 +553,7 @@ func TestOperationsTakeTurns(t *testing.T) {
 				if st, _ := r.nodes["a"].node.PairStatus("g"); name == "reboot" && st.Generation != 5 {
 					t.Errorf("generation %d is not that of two ends and two starts", st.Generation)
 				}
-				if r.readDisk() != "o" || !r.VM("a").Lives() {
+				if r.readDisk() != "o" || !r.QEMU("a").Lives() {
 					t.Errorf("the VM does not run with the restored disk, but has %q", r.readDisk())
 				}
 			})

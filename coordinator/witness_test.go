@@ -118,7 +118,7 @@ func TestReplaceWitness(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
 	p.mustAccept("a", false) // as after a new certificate
-	before, copyVM := p.readRecord("a"), p.VM("b")
+	before, secondary := p.readRecord("a"), p.QEMU("b")
 
 	p.swapWitness("old", "")
 	p.mustAccept("b", false, "a", "b")
@@ -136,14 +136,14 @@ func TestReplaceWitness(t *testing.T) {
 	// The old witness returns. It decides nothing, and cannot be accepted.
 	p.swapWitness("new", "old")
 	p.mustRefuse("a", true, "not empty")
-	p.VM("a").Die("signal: killed")
+	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
 	if _, err := p.nodes["b"].node.arb.Get(t.Context(), "g"); !errors.As(err, new(*arbiteretcd.OtherClusterError)) {
 		t.Errorf("read from the old witness: %v", err)
 	}
 	p.swapWitness("old", "new")
 	p.protected("b", "a")
-	if p.VM("b") != copyVM {
+	if p.QEMU("b") != secondary {
 		t.Error("the guest was started anew")
 	}
 
@@ -201,7 +201,7 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 func TestWitnessAndHostLost(t *testing.T) {
 	t.Parallel()
 	p := newWitnessPair(t)
-	copyVM := p.VM("b")
+	secondary := p.QEMU("b")
 	p.swapWitness("old", "")
 	p.crash("a")
 	p.awaitState("b", "claiming", "secondary")
@@ -218,7 +218,7 @@ func TestWitnessAndHostLost(t *testing.T) {
 	})
 	p.mustAccept("a", false, "a")
 	p.protected("b", "a")
-	if p.VM("b") != copyVM {
+	if p.QEMU("b") != secondary {
 		t.Error("the guest was started anew")
 	}
 }
@@ -239,13 +239,13 @@ func TestReturningHostKnowsMore(t *testing.T) {
 	})
 	p.ask("a", pair.OpStart)
 	p.awaitState("a", "solo", "speaker")
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 
 	p.start("b")
 	p.mustRefuse("b", false, "it knows a newer state of g")
 	p.mustAccept("b", true, "b")
 	p.protected("a", "b")
-	if p.VM("a") != guest {
+	if p.QEMU("a") != guest {
 		t.Error("the guest was started anew")
 	}
 }
@@ -291,10 +291,10 @@ func TestNewHostAndNewWitness(t *testing.T) {
 	must.OK(t, os.RemoveAll(p.nodes["b"].cfg.StateDir))
 	p.start("b")
 	p.readRecord("b")
-	guest := p.VM("a")
+	guest := p.QEMU("a")
 	p.mustAccept("b", false, "a", "b")
 	p.protected("a", "b")
-	if p.VM("a") != guest {
+	if p.QEMU("a") != guest {
 		t.Error("the guest was started anew")
 	}
 }

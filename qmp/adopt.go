@@ -19,15 +19,15 @@ import (
 // socket of a QEMU that colod did not start (it then has no second monitor for emergencies).
 //
 // The process adopted is the one that listens on the socket and answers there, as the kernel
-// reports (SO_PEERCRED): a process ID in a file is never trusted. [ErrNoVM] means that nothing runs
+// reports (SO_PEERCRED): a process ID in a file is never trusted. [ErrNoQEMU] means that nothing runs
 // there; the files that QEMU left have then been removed. [ErrNoReply] means that a process is
 // there but hangs.
-func Adopt(ctx context.Context, at string) (*VM, error) {
-	fail := func(err error) (*VM, error) { return nil, fmt.Errorf("adopt VM at %s: %w", at, err) }
+func Adopt(ctx context.Context, at string) (*QEMU, error) {
+	fail := func(err error) (*QEMU, error) { return nil, fmt.Errorf("adopt VM at %s: %w", at, err) }
 	st, err := os.Stat(at)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fail(ErrNoVM)
+		return fail(ErrNoQEMU)
 	case err != nil:
 		return fail(err)
 	}
@@ -36,7 +36,7 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
 		defer cancel()
 	}
-	cfg := VMConfig{}
+	cfg := QEMUConfig{}
 	reg := registry{QMP: at}
 	var started func() bool
 	if st.IsDir() {
@@ -48,11 +48,11 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return fail(ErrNoVM)
+			return fail(ErrNoQEMU)
 		case err != nil:
 			return fail(err)
 		case !reg.alive():
-			return fail(errors.Join(ErrNoVM, cleanRunDir(at)))
+			return fail(errors.Join(ErrNoQEMU, cleanRunDir(at)))
 		}
 		cfg.Name, cfg.Tap = reg.Name, reg.Tap
 		started = reg.alive // the previous colod may have died during the launch, before QEMU opened its socket
@@ -60,7 +60,7 @@ func Adopt(ctx context.Context, at string) (*VM, error) {
 	v, err := attach(ctx, cfg, reg, nil, started)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
-		return fail(errors.Join(ErrNoVM, err))
+		return fail(errors.Join(ErrNoQEMU, err))
 	case err != nil:
 		return fail(err)
 	}

@@ -91,7 +91,7 @@ func BasedOn(images, private []string) (all []string) {
 
 // backingChain is BasedOn for one image. whole is false if a backing file is missing or private.
 func backingChain(path string, private []string) (chain []string, whole bool) {
-	c := VMConfig{Private: private}
+	c := QEMUConfig{Private: private}
 	for range maxBacking {
 		next, format := backingFile(path)
 		if next == "" {
@@ -120,7 +120,7 @@ var vmdkNames = lazyre.New(`(?m)^\s*(?:(?:RW|RDONLY)\s+\d+\s+\w+\s+|(parentFileN
 
 // vmdkFiles returns the extents and parents of a VMDK that is a backing file, as far as depth
 // parents.
-func (c *VMConfig) vmdkFiles(path string, depth int) (all []string) {
+func (c *QEMUConfig) vmdkFiles(path string, depth int) (all []string) {
 	if st, err := os.Stat(path); err != nil || !st.Mode().IsRegular() || depth == 0 {
 		return nil
 	}

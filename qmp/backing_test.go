@@ -29,7 +29,7 @@ func TestGuestWrittenHeader(t *testing.T) {
 	writeOverlay(t, own, key, "raw")
 	writeOverlay(t, top, own, "raw")
 	opens := func(args ...string) bool {
-		c := VMConfig{RunDir: filepath.Join(dir, "run")}
+		c := QEMUConfig{RunDir: filepath.Join(dir, "run")}
 		s, _ := c.cellSpec(append([]string{"/usr/bin/qemu-system-x86_64"}, args...))
 		return slices.Contains(s.Read, key)
 	}
@@ -62,7 +62,7 @@ func TestBackingList(t *testing.T) {
 	for _, name := range []string{"base", "key"} {
 		must.OK(t, os.WriteFile(at(name), []byte("x"), 0o600))
 	}
-	c := VMConfig{RunDir: at("run"), Backing: BackingList(at("state/backing"))}
+	c := QEMUConfig{RunDir: at("run"), Backing: BackingList(at("state/backing"))}
 	opened := func(image string) []string {
 		s, _ := c.cellSpec([]string{"/usr/bin/qemu-system-x86_64", "-drive", "format=qcow2,file=" + at(image)})
 		return slices.DeleteFunc(s.Read, func(p string) bool { return !within(p, dir) })

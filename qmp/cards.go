@@ -9,7 +9,7 @@ import (
 
 // CardTaps are the taps that the VM's network cards are on, by the cards' MAC addresses. Cards on
 // something else are left out.
-func (v *VM) CardTaps(ctx context.Context) (map[string]string, error) {
+func (v *QEMU) CardTaps(ctx context.Context) (map[string]string, error) {
 	var text string
 	if err := v.mon.Run(ctx, "human-monitor-command", map[string]string{"command-line": "info network"}, &text); err != nil {
 		return nil, fmt.Errorf("ask for the network cards: %w", err)

@@ -28,12 +28,12 @@ const (
 
 // PrepareSecondary makes a QEMU launched with incoming listen for the primary's state on the unix
 // socket at sock, which must not exist. Each generation needs a new path.
-func (v *VM) PrepareSecondary(ctx context.Context, sock string) error {
+func (v *QEMU) PrepareSecondary(ctx context.Context, sock string) error {
 	return v.PrepareSecondaryAt(ctx, "unix:"+sock)
 }
 
-// PrepareSecondaryAt is [VM.PrepareSecondary] for any of QEMU's migration channels.
-func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
+// PrepareSecondaryAt is [QEMU.PrepareSecondary] for any of QEMU's migration channels.
+func (v *QEMU) PrepareSecondaryAt(ctx context.Context, uri string) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
 	if err := v.setColoCapabilities(ctx); err != nil {
@@ -53,7 +53,7 @@ func (v *VM) PrepareSecondaryAt(ctx context.Context, uri string) error {
 // setColoCapabilities turns x-colo on. QEMU 11 refuses x-colo without return-path; 7.2, 10.0 and
 // 10.2 fail with return-path (their source reads COLO's messages as return path messages). So the
 // refusal decides, not the version.
-func (v *VM) setColoCapabilities(ctx context.Context) error {
+func (v *QEMU) setColoCapabilities(ctx context.Context) error {
 	err := v.setCapabilities(ctx, true, false)
 	if IsRefusedWith(err, "return-path") {
 		return v.setCapabilities(ctx, true, true)
@@ -71,15 +71,15 @@ type capability struct {
 
 // TellMigrations makes QEMU send MIGRATION events, by which somebody else's migration is known.
 // QEMU refuses while it is copying the VM.
-func (v *VM) TellMigrations(ctx context.Context) error {
+func (v *QEMU) TellMigrations(ctx context.Context) error {
 	return v.setCapability(ctx, capability{"events", true})
 }
 
-func (v *VM) setCapability(ctx context.Context, caps ...capability) error {
+func (v *QEMU) setCapability(ctx context.Context, caps ...capability) error {
 	return v.mon.Run(ctx, "migrate-set-capabilities", map[string]any{"capabilities": caps}, nil)
 }
 
-func (v *VM) setCapabilities(ctx context.Context, on, returnPath bool) error {
+func (v *QEMU) setCapabilities(ctx context.Context, on, returnPath bool) error {
 	// MIGRATION events report somebody else's migration. Within COLO there can be none, and each
 	// checkpoint would make an event (MIGRATION_PASS) while the VM is paused.
 	caps := []capability{{"x-colo", on}, {"events", !on}, {"auto-converge", on}}
@@ -91,9 +91,9 @@ func (v *VM) setCapabilities(ctx context.Context, on, returnPath bool) error {
 
 // ForgetColo turns off what a QEMU that has left COLO would do at its next migration: QEMU keeps
 // its capabilities, and whoever migrates the VM then, by hand or with libvirt, would begin COLO
-// again. It has QEMU report such migrations. [VM.StartColo] and [VM.PrepareSecondary] turn COLO on
+// again. It has QEMU report such migrations. [QEMU.StartColo] and [QEMU.PrepareSecondary] turn COLO on
 // again.
-func (v *VM) ForgetColo(ctx context.Context) error {
+func (v *QEMU) ForgetColo(ctx context.Context) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
 	if err := v.setCapabilities(ctx, false, true); err != nil {
@@ -108,12 +108,12 @@ func (v *VM) ForgetColo(ctx context.Context) error {
 //
 // After an error the VM keeps running outside COLO, as far as QEMU answers. [ErrColoBroken] means
 // that this QEMU will never run COLO; a *[MigrationError] that the start may be tried again.
-func (v *VM) StartColo(ctx context.Context, sock string) (resumed time.Time, err error) {
+func (v *QEMU) StartColo(ctx context.Context, sock string) (resumed time.Time, err error) {
 	return v.StartColoAt(ctx, "unix:"+sock)
 }
 
-// StartColoAt is [VM.StartColo] for any of QEMU's migration channels.
-func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
+// StartColoAt is [QEMU.StartColo] for any of QEMU's migration channels.
+func (v *QEMU) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
 	ev := v.Subscribe(0)
@@ -191,7 +191,7 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 			run.take(e)
 		case <-time.After(wait):
 		case <-v.Died():
-			return time.Time{}, fmt.Errorf("start COLO: %w: %s", ErrVMDied, v.DeathReport())
+			return time.Time{}, fmt.Errorf("start COLO: %w: %s", ErrQEMUDied, v.DeathReport())
 		case <-ctx.Done():
 			return fail(fmt.Errorf("migration is %q: %w", m.Status, ctx.Err()))
 		}
@@ -199,7 +199,7 @@ func (v *VM) StartColoAt(ctx context.Context, uri string) (time.Time, error) {
 }
 
 // leaveColo lets the VM run unprotected again after a start that failed.
-func (v *VM) leaveColo() error {
+func (v *QEMU) leaveColo() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	tick := time.NewTicker(pollInterval)
@@ -247,7 +247,7 @@ func (v *VM) leaveColo() error {
 // and RESUME of both sides report its progress; the primary's RESUME means that it is done. QEMU
 // swallows a trigger sent while a checkpoint is under way: send one at a time, and again after
 // RESUME if anything came up since.
-func (v *VM) TriggerCheckpoint(ctx context.Context) error {
+func (v *QEMU) TriggerCheckpoint(ctx context.Context) error {
 	if err := v.mon.Run(ctx, triggerCommand, triggerArgs, nil); err != nil {
 		return fmt.Errorf("trigger checkpoint: %w", err)
 	}
@@ -262,7 +262,7 @@ var triggerArgs = map[string]int{"x-checkpoint-delay": idleDelay}
 
 // PrimeCheckpoint prepares the next trigger on the second monitor, where there is one; see
 // [Monitor.Prime].
-func (v *VM) PrimeCheckpoint() {
+func (v *QEMU) PrimeCheckpoint() {
 	if m := v.second(); m != nil {
 		m.Prime(triggerCommand, triggerArgs)
 	}
@@ -270,7 +270,7 @@ func (v *VM) PrimeCheckpoint() {
 
 // FireCheckpoint is TriggerCheckpoint for a caller that does not wait, if the trigger was primed;
 // else it reports false, and nothing was done. done is called with the outcome and must not block.
-func (v *VM) FireCheckpoint(done func(error)) bool {
+func (v *QEMU) FireCheckpoint(done func(error)) bool {
 	m := v.second()
 	return m != nil && m.Fire(func(err error) {
 		if err != nil {
@@ -292,8 +292,8 @@ func (c Checkpoint) Pause() time.Duration { return c.Resumed.Sub(c.Stopped) }
 
 // Checkpoint takes one checkpoint and waits for its end, also while another one is under way.
 // [ErrColoExit] means that it failed because the secondary or the stream is lost: the VM may be
-// stopped; [VM.LostHeartbeat] resumes it.
-func (v *VM) Checkpoint(ctx context.Context) (Checkpoint, error) {
+// stopped; [QEMU.LostHeartbeat] resumes it.
+func (v *QEMU) Checkpoint(ctx context.Context) (Checkpoint, error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
 	ev := v.Subscribe(0)
@@ -327,7 +327,7 @@ func (v *VM) Checkpoint(ctx context.Context) (Checkpoint, error) {
 				return c, fmt.Errorf("checkpoint: %w", ErrColoExit)
 			}
 		case <-v.Died():
-			return c, fmt.Errorf("checkpoint: %w: %s", ErrVMDied, v.DeathReport())
+			return c, fmt.Errorf("checkpoint: %w: %s", ErrQEMUDied, v.DeathReport())
 		case <-ctx.Done():
 			return c, fmt.Errorf("checkpoint: not done: %w", ctx.Err())
 		}
@@ -340,7 +340,7 @@ func (v *VM) Checkpoint(ctx context.Context) (Checkpoint, error) {
 //
 // It fences nobody: the caller must hold the ownership record and have cut the state relay before.
 // As a fallback, a main loop that does not answer is freed by an out-of-band yank of the stream.
-func (v *VM) LostHeartbeat(ctx context.Context) (resumed time.Time, err error) {
+func (v *QEMU) LostHeartbeat(ctx context.Context) (resumed time.Time, err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, defaultTimeout)
@@ -350,7 +350,7 @@ func (v *VM) LostHeartbeat(ctx context.Context) (resumed time.Time, err error) {
 	return v.lostHeartbeat(ctx)
 }
 
-func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
+func (v *QEMU) lostHeartbeat(ctx context.Context) (time.Time, error) {
 	ev := v.Subscribe(0)
 	defer ev.Close()
 	fail := func(err error) (time.Time, error) {
@@ -420,7 +420,7 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 			run.take(e)
 		case <-tick.C:
 		case <-v.Died():
-			return fail(fmt.Errorf("%w: %s", ErrVMDied, v.DeathReport()))
+			return fail(fmt.Errorf("%w: %s", ErrQEMUDied, v.DeathReport()))
 		case <-ctx.Done():
 			return fail(fmt.Errorf("the VM does not run yet (COLO mode %s): %w", c.Mode, ctx.Err()))
 		}
@@ -429,7 +429,7 @@ func (v *VM) lostHeartbeat(ctx context.Context) (time.Time, error) {
 
 // sendLostHeartbeat sends x-colo-lost-heartbeat; if QEMU does not answer soon, it yanks the stream
 // meanwhile.
-func (v *VM) sendLostHeartbeat(ctx context.Context) error {
+func (v *QEMU) sendLostHeartbeat(ctx context.Context) error {
 	res := make(chan error, 1)
 	go func() { res <- v.mon.Run(ctx, "x-colo-lost-heartbeat", nil, nil) }()
 	t := time.NewTimer(hangAfter)

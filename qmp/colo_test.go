@@ -12,13 +12,13 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// scripted is a [VM] whose monitor is a script; its process is a sleep.
-func scripted(t *testing.T, script string) *VM {
+// scripted is a [QEMU] whose monitor is a script; its process is a sleep.
+func scripted(t *testing.T, script string) *QEMU {
 	t.Helper()
-	return vmOver(t, dialScript(t, script))
+	return qemuOver(t, dialScript(t, script))
 }
 
-func vmOver(t *testing.T, m *Monitor) *VM {
+func qemuOver(t *testing.T, m *Monitor) *QEMU {
 	t.Helper()
 	cmd := exec.Command("sleep", "1000")
 	must.OK(t, cmd.Start())
@@ -29,7 +29,7 @@ func vmOver(t *testing.T, m *Monitor) *VM {
 		<-p.exited
 		p.release()
 	})
-	return &VM{proc: p, mon: m, reg: registry{Name: "guest1"}}
+	return &QEMU{proc: p, mon: m, reg: registry{Name: "guest1"}}
 }
 
 // QEMU up to 10.2 accepts return-path with x-colo, and then fails to copy the VM.
@@ -135,7 +135,7 @@ func TestStartColoWaitsForResume(t *testing.T) {
 	m, err := Dial(testContext(t, 10*time.Second), path, nil)
 	must.OK(t, err)
 	defer m.Close()
-	if _, err := vmOver(t, m).StartColo(testContext(t, 10*time.Second), "/x"); err != nil || queries < 5 {
+	if _, err := qemuOver(t, m).StartColo(testContext(t, 10*time.Second), "/x"); err != nil || queries < 5 {
 		t.Errorf("%v after %d queries", err, queries)
 	}
 }
@@ -164,7 +164,7 @@ func TestStartColoAsksSeldomWhileTheGuestRuns(t *testing.T) {
 	m, err := Dial(testContext(t, 10*time.Second), path, nil)
 	must.OK(t, err)
 	defer m.Close()
-	_, err = vmOver(t, m).StartColo(testContext(t, 10*time.Second), "/x")
+	_, err = qemuOver(t, m).StartColo(testContext(t, 10*time.Second), "/x")
 	must.OK(t, err)
 	if took := asked[2].Sub(asked[0]); took < 2*progressInterval {
 		t.Errorf("three questions in %s", took)
@@ -389,7 +389,7 @@ func TestLostHeartbeatYanksAHangingQEMU(t *testing.T) {
 	m, err := Dial(testContext(t, 10*time.Second), path, nil)
 	must.OK(t, err)
 	defer m.Close()
-	if at, err := vmOver(t, m).LostHeartbeat(testContext(t, 10*time.Second)); err != nil || at.IsZero() {
+	if at, err := qemuOver(t, m).LostHeartbeat(testContext(t, 10*time.Second)); err != nil || at.IsZero() {
 		t.Fatalf("%v, %v", at, err)
 	}
 }

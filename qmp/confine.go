@@ -22,7 +22,7 @@ import (
 // This file derives QEMU's sandbox from its command line: the files, sockets and network that QEMU
 // may reach.
 
-// Words of [VMConfig.Reach] that are no paths.
+// Words of [QEMUConfig.Reach] that are no paths.
 const (
 	ReachNetwork    = "network"
 	ReachEverything = "everything" // no confinement at all
@@ -38,7 +38,7 @@ var spawnWords = lazyre.New(`(^|,)(script|downscript|helper|smb|guestfwd)=(?:[^n
 
 // cellSpec returns what the QEMU with this command line may reach; false means that it is not
 // confined.
-func (c *VMConfig) cellSpec(line []string) (sandbox.Spec, bool) {
+func (c *QEMUConfig) cellSpec(line []string) (sandbox.Spec, bool) {
 	if slices.Contains(c.Reach, ReachEverything) {
 		return sandbox.Spec{}, false
 	}
@@ -93,7 +93,7 @@ func (c *VMConfig) cellSpec(line []string) (sandbox.Spec, bool) {
 var imageOptions = []string{"", "-blockdev", "-drive", "-cdrom", "-hda", "-hdb", "-hdc", "-hdd", "-fda", "-fdb"}
 
 // reachOf adds to s the access that one argument of QEMU's needs.
-func (c *VMConfig) reachOf(s *sandbox.Spec, option, arg string) {
+func (c *QEMUConfig) reachOf(s *sandbox.Spec, option, arg string) {
 	paths, rest := pathsIn(arg)
 	read := slices.Contains([]string{"-kernel", "-initrd", "-bios", "-L", "-dtb", "-fw_cfg", "-smbios", "-acpitable", "-cdrom"}, option)
 	for _, p := range paths {
@@ -125,7 +125,7 @@ func (c *VMConfig) reachOf(s *sandbox.Spec, option, arg string) {
 	}
 }
 
-func (c *VMConfig) reachPath(s *sandbox.Spec, p namedPath, read bool) {
+func (c *QEMUConfig) reachPath(s *sandbox.Spec, p namedPath, read bool) {
 	st, err := os.Stat(p.path)
 	parent := filepath.Dir(p.path)
 	if own := within(p.path, c.RunDir); own && (err != nil || p.path == c.RunDir || filepath.Base(p.path) == FileRegistry) {
@@ -261,7 +261,7 @@ func inJSON(v any, read, raw bool, word func(word string, read, raw bool)) {
 
 // holdsPrivate reports whether the files of c.Private are in a directory, or the directory is among
 // them.
-func (c *VMConfig) holdsPrivate(dir string) bool {
+func (c *QEMUConfig) holdsPrivate(dir string) bool {
 	return slices.ContainsFunc(c.Private, func(p string) bool { return within(p, dir) || within(dir, p) })
 }
 
@@ -271,7 +271,7 @@ func within(path, dir string) bool {
 
 // sandboxArgs have QEMU give up system calls by itself once it runs, foremost those that start
 // programs. A -sandbox argument of the user's takes precedence.
-func (c *VMConfig) sandboxArgs(bin string, line []string) []string {
+func (c *QEMUConfig) sandboxArgs(bin string, line []string) []string {
 	if slices.Contains(c.Reach, ReachEverything) || slices.Contains(line, "-sandbox") || slices.Contains(line, "--sandbox") ||
 		!sandbox.MayFilter() || !knowsSandbox(bin) {
 		return nil
@@ -296,7 +296,7 @@ func knowsSandbox(bin string) bool {
 
 // Confined says whether the VM's QEMU reaches only what the VM needs: "yes", "partly" or "no", and
 // why not wholly.
-func (v *VM) Confined() (how, why string) {
+func (v *QEMU) Confined() (how, why string) {
 	st := v.Cell()
 	switch {
 	case st.Whole():
@@ -317,7 +317,7 @@ func (v *VM) Confined() (how, why string) {
 
 // Cell returns the state of QEMU's sandbox. An adopted QEMU, or one that another program started,
 // may have no sandbox.
-func (v *VM) Cell() sandbox.State {
+func (v *QEMU) Cell() sandbox.State {
 	st, _, err := sandbox.Of(v.proc.pid)
 	if err != nil {
 		return sandbox.State{} // it has ended

@@ -40,7 +40,7 @@ func makeConsole(dir string) error {
 	return log.Close()
 }
 
-func (c *VMConfig) consoleOption() string {
+func (c *QEMUConfig) consoleOption() string {
 	in := func(name string) string { return filepath.Join(c.RunDir, name) }
 	return "pipe,id=console,path=" + in(consolePipe) + ",logfile=" + in(FileConsole) + ",logappend=on"
 }
@@ -50,7 +50,7 @@ var ErrNoConsole = errors.New("this VM was not started by colod, and its serial 
 
 // OpenConsole makes sure that the VM's first serial port takes input from [FileConsoleIn]. An
 // adopted QEMU may have a port that only writes; it is changed while the VM runs.
-func (v *VM) OpenConsole(ctx context.Context) error {
+func (v *QEMU) OpenConsole(ctx context.Context) error {
 	dir := v.cfg.RunDir
 	if dir == "" {
 		return ErrNoConsole

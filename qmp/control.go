@@ -35,14 +35,14 @@ type MigrationRAM struct {
 }
 
 // QueryStatus returns the run state.
-func (v *VM) QueryStatus(ctx context.Context) (Status, error) {
+func (v *QEMU) QueryStatus(ctx context.Context) (Status, error) {
 	var s Status
 	err := v.mon.Run(ctx, "query-status", nil, &s)
 	return s, err
 }
 
 // CPUThreads are the threads of the virtual CPUs, by their thread ID on the host.
-func (v *VM) CPUThreads(ctx context.Context) ([]int, error) {
+func (v *QEMU) CPUThreads(ctx context.Context) ([]int, error) {
 	var cpus []struct {
 		Thread int `json:"thread-id"`
 	}
@@ -57,34 +57,36 @@ func (v *VM) CPUThreads(ctx context.Context) ([]int, error) {
 }
 
 // QueryColo returns the COLO mode.
-func (v *VM) QueryColo(ctx context.Context) (ColoStatus, error) {
+func (v *QEMU) QueryColo(ctx context.Context) (ColoStatus, error) {
 	var s ColoStatus
 	err := v.mon.Run(ctx, "query-colo-status", nil, &s)
 	return s, err
 }
 
 // QueryMigrate returns the state of the last or present migration.
-func (v *VM) QueryMigrate(ctx context.Context) (MigrationStatus, error) {
+func (v *QEMU) QueryMigrate(ctx context.Context) (MigrationStatus, error) {
 	var s MigrationStatus
 	err := v.mon.Run(ctx, "query-migrate", nil, &s)
 	return s, err
 }
 
 // Stop pauses the vCPUs. In COLO the next checkpoint silently undoes it.
-func (v *VM) Stop(ctx context.Context) error { return v.mon.Run(ctx, "stop", nil, nil) }
+func (v *QEMU) Stop(ctx context.Context) error { return v.mon.Run(ctx, "stop", nil, nil) }
 
 // Cont starts the vCPUs again.
-func (v *VM) Cont(ctx context.Context) error { return v.mon.Run(ctx, "cont", nil, nil) }
+func (v *QEMU) Cont(ctx context.Context) error { return v.mon.Run(ctx, "cont", nil, nil) }
 
 // Quit ends QEMU at once, with a SHUTDOWN event of reason host-qmp-quit: a planned end.
-func (v *VM) Quit(ctx context.Context) error { return v.mon.Run(ctx, "quit", nil, nil) }
+func (v *QEMU) Quit(ctx context.Context) error { return v.mon.Run(ctx, "quit", nil, nil) }
 
 // SystemPowerdown presses the VM's power button; the guest's operating system decides what happens.
 // A VM that is suspended to RAM would not notice that, so it is woken first.
-func (v *VM) SystemPowerdown(ctx context.Context) error {
+func (v *QEMU) SystemPowerdown(ctx context.Context) error {
 	_ = v.mon.Run(ctx, "system_wakeup", nil, nil) // refused if the VM is not suspended
 	return v.mon.Run(ctx, "system_powerdown", nil, nil)
 }
 
 // SystemReset presses the VM's reset button.
-func (v *VM) SystemReset(ctx context.Context) error { return v.mon.Run(ctx, "system_reset", nil, nil) }
+func (v *QEMU) SystemReset(ctx context.Context) error {
+	return v.mon.Run(ctx, "system_reset", nil, nil)
+}

@@ -56,7 +56,7 @@ const pictureSet = 7420
 
 // Picture writes what the VM's screen shows to a file, as PNG. QEMU refuses it for a VM without a
 // screen.
-func (v *VM) Picture(ctx context.Context, path string) error {
+func (v *QEMU) Picture(ctx context.Context, path string) error {
 	fail := func(err error) error { return fmt.Errorf("take a picture of the VM's screen: %w", err) }
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600) // QEMU accepts only a write-only descriptor
 	if err != nil {
@@ -79,7 +79,7 @@ func (v *VM) Picture(ctx context.Context, path string) error {
 }
 
 // give sends QEMU a duplicate of a file's descriptor, for the next command that takes one.
-func (v *VM) give(f *os.File) error {
+func (v *QEMU) give(f *os.File) error {
 	monitor, ok := v.mon.tr.socket().(*net.UnixConn)
 	if !ok {
 		return errors.New("QEMU's monitor is no unix socket")

@@ -83,7 +83,7 @@ func bootUntil(ctx context.Context, binary, dir string, accel Accel, want string
 		select {
 		case <-tick.C:
 		case <-q.proc.died:
-			return fmt.Errorf("%w: %s", ErrVMDied, logTail(q.log))
+			return fmt.Errorf("%w: %s", ErrQEMUDied, logTail(q.log))
 		case <-ctx.Done():
 			return fmt.Errorf("the VM sent nothing within %v: use accel: tcg", kvmPatience)
 		}

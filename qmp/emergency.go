@@ -9,7 +9,7 @@ import (
 // Yank breaks QEMU's state stream out of band, which works even while the main loop hangs reading
 // from a peer that froze. It goes over the second monitor, or, where that is gone or was never
 // there, over the main one. No stream to break is no error.
-func (v *VM) Yank(ctx context.Context) error {
+func (v *QEMU) Yank(ctx context.Context) error {
 	args := map[string]any{"instances": []any{map[string]string{"type": "migration"}}}
 	var errs []error
 	for _, m := range []*Monitor{v.emergency(ctx), v.mon} {
@@ -26,7 +26,7 @@ func (v *VM) Yank(ctx context.Context) error {
 }
 
 // emergency returns the second monitor, connected again if need be; nil when there is none.
-func (v *VM) emergency(ctx context.Context) *Monitor {
+func (v *QEMU) emergency(ctx context.Context) *Monitor {
 	v.oobMu.Lock()
 	defer v.oobMu.Unlock()
 	if v.reg.OOB == "" {
@@ -46,7 +46,7 @@ func (v *VM) emergency(ctx context.Context) *Monitor {
 }
 
 // second returns the second monitor if it is connected, and nobody is about to connect it again.
-func (v *VM) second() *Monitor {
+func (v *QEMU) second() *Monitor {
 	if !v.oobMu.TryLock() {
 		return nil
 	}

@@ -23,15 +23,15 @@ var (
 	// ErrColoExit: QEMU left COLO by itself (event COLO_EXIT); the other side or the stream is
 	// lost.
 	ErrColoExit = errors.New("QEMU left COLO")
-	// ErrVMRunning: the run directory belongs to a QEMU that is alive.
-	ErrVMRunning = errors.New("QEMU is already running")
-	// ErrNoVM: there is no live QEMU behind the run directory or socket.
-	ErrNoVM = errors.New("no running QEMU")
+	// ErrQEMURunning: the run directory belongs to a QEMU that is alive.
+	ErrQEMURunning = errors.New("QEMU is already running")
+	// ErrNoQEMU: there is no live QEMU behind the run directory or socket.
+	ErrNoQEMU = errors.New("no running QEMU")
 	// ErrGuestEnded: QEMU is there, but its VM cannot run any more: it has shut down or crashed, or
 	// KVM has given it up.
 	ErrGuestEnded = errors.New("the VM cannot run")
-	// ErrVMDied: the QEMU process ended.
-	ErrVMDied = errors.New("QEMU ended")
+	// ErrQEMUDied: the QEMU process ended.
+	ErrQEMUDied = errors.New("QEMU ended")
 )
 
 // Error is the failure of one QMP command.

@@ -43,7 +43,7 @@ func TestFindFirmware(t *testing.T) {
 // TestMachineArgs: CDs and UEFI firmware change nothing else of a VM's hardware, and nothing at all
 // where there are none.
 func TestMachineArgs(t *testing.T) {
-	plain := VMConfig{Name: "x", Accel: TCG, Machine: "pc", CPU: "qemu64", Memory: 64 << 20, SMP: 1, RunDir: "/run/x", Screen: true, Args: []string{"-device", "virtio-rng-pci"}}
+	plain := QEMUConfig{Name: "x", Accel: TCG, Machine: "pc", CPU: "qemu64", Memory: 64 << 20, SMP: 1, RunDir: "/run/x", Screen: true, Args: []string{"-device", "virtio-rng-pci"}}
 	was := plain.args(false)
 	if text := strings.Join(was, " "); strings.Contains(text, "pflash") || strings.Contains(strings.Replace(text, "-global virtio-scsi-pci.ioeventfd=off", "", 1), "scsi") {
 		t.Errorf("a guest without has %s", text)

@@ -51,10 +51,10 @@ type FirstCopy struct {
 // SetMaxPause bounds the pause at the end of the next first copies; 0 means two seconds. QEMU slows
 // the VM until the rest of its memory can be copied in that time. Only a VM that outruns the copy
 // at a tenth of its speed is paused for longer.
-func (v *VM) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
+func (v *QEMU) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
 
 // FirstCopy returns the progress of the running or the last first copy; nil before any.
-func (v *VM) FirstCopy() *FirstCopy { return v.copied.Load() }
+func (v *QEMU) FirstCopy() *FirstCopy { return v.copied.Load() }
 
 // Rest is how long the copy will still take at the present rates; 0 if that is not known.
 func (c *FirstCopy) Rest() time.Duration {
@@ -66,7 +66,7 @@ func (c *FirstCopy) Rest() time.Duration {
 
 // copyWatch follows the first copy.
 type copyWatch struct {
-	v        *VM
+	v        *QEMU
 	downtime int
 	raise    time.Time
 	last     FirstCopy
@@ -82,7 +82,7 @@ type copyMark struct {
 
 const rateSpan = 5 * time.Second
 
-func (v *VM) watchCopy() *copyWatch {
+func (v *QEMU) watchCopy() *copyWatch {
 	now := time.Now()
 	v.copied.Store(&FirstCopy{})
 	return &copyWatch{v: v, downtime: downtimeFirst, raise: now.Add(downtimeStep), at: now, marks: [2]copyMark{{at: now}, {at: now}}}
@@ -150,7 +150,7 @@ func (w *copyWatch) keep() {
 // endThrottle keeps checkpoints from taking processor time from the VM. QEMU 7.2 can turn
 // auto-converge off in COLO. Later versions refuse that, but accept other limits, with which the
 // throttle takes at most a hundredth of the time.
-func (v *VM) endThrottle(ctx context.Context) error {
+func (v *QEMU) endThrottle(ctx context.Context) error {
 	err := v.setCapability(ctx, capability{"auto-converge", false})
 	var no *Error
 	if errors.As(err, &no) && no.Cause == nil {

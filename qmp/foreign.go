@@ -31,9 +31,9 @@ func (f *Foreign) Taps() []string { return append([]string{f.Tap}, f.MoreTaps...
 
 // Claim registers in runDir a running QEMU that colod did not start, so that [Adopt] finds it there
 // and [EndStale] ends it. The process is the one that listens on the monitor. If a live QEMU is
-// registered in runDir, the result is [ErrVMRunning], unless the monitor is in that directory.
-func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
-	fail := func(err error) (*VM, error) { return nil, fmt.Errorf("adopt VM at %s: %w", f.Monitor, err) }
+// registered in runDir, the result is [ErrQEMURunning], unless the monitor is in that directory.
+func Claim(ctx context.Context, runDir string, f Foreign) (*QEMU, error) {
+	fail := func(err error) (*QEMU, error) { return nil, fmt.Errorf("adopt VM at %s: %w", f.Monitor, err) }
 	if err := os.MkdirAll(runDir, 0o700); err != nil {
 		return fail(fmt.Errorf("make run directory: %w", err))
 	}
@@ -47,7 +47,7 @@ func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 		return fail(err)
 	}
 	reg := registry{Format: registryFormat, Name: f.Name, Boot: boot, QMP: f.Monitor, OOB: f.OOB, Log: f.Log, Tap: f.Tap, MoreTaps: f.MoreTaps}
-	v, err := attach(ctx, VMConfig{Name: f.Name, RunDir: runDir, Tap: f.Tap}, reg, nil, nil)
+	v, err := attach(ctx, QEMUConfig{Name: f.Name, RunDir: runDir, Tap: f.Tap}, reg, nil, nil)
 	if err != nil {
 		return fail(err)
 	}
@@ -64,7 +64,7 @@ func Claim(ctx context.Context, runDir string, f Foreign) (*VM, error) {
 
 // Disown takes QEMU out of its run directory: it keeps running, and no colod finds it there any
 // more. Its sockets stay.
-func (v *VM) Disown() error {
+func (v *QEMU) Disown() error {
 	if v.cfg.RunDir == "" {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (v *VM) Disown() error {
 }
 
 // Sockets are QEMU's monitors and the file of its messages, as [Foreign] has them.
-func (v *VM) Sockets() Foreign {
+func (v *QEMU) Sockets() Foreign {
 	return Foreign{Name: v.reg.Name, Monitor: v.reg.QMP, OOB: v.reg.OOB, Log: v.reg.Log, Tap: v.reg.Tap, MoreTaps: v.reg.MoreTaps}
 }
 
@@ -101,7 +101,7 @@ type Process struct {
 }
 
 // Process reads what the kernel says of the QEMU process.
-func (v *VM) Process() Process {
+func (v *QEMU) Process() Process {
 	pid := v.proc.pid
 	p := Process{PID: pid, Args: commandLine(pid)}
 	p.Start, _ = startTime(pid) // after an error it is 0, which matches no process
@@ -160,7 +160,7 @@ func commandLine(pid int) []string {
 
 // MayDuplicate reports whether this process may take the tap's descriptor from QEMU, which it does
 // with a secondary and when it lets go of a QEMU.
-func (v *VM) MayDuplicate(tap string) error {
+func (v *QEMU) MayDuplicate(tap string) error {
 	f, err := v.TapFD(tap)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func (v *VM) MayDuplicate(tap string) error {
 
 // ForgetTap makes the tap disappear when QEMU ends, for a QEMU that colod is releasing. A
 // persistent tap would stay.
-func (v *VM) ForgetTap(tap string) error {
+func (v *QEMU) ForgetTap(tap string) error {
 	f, err := v.TapFD(tap)
 	if err != nil {
 		return err

@@ -24,7 +24,7 @@ import (
 // since boot to its console, and begins again.
 
 // kvmConfig configures a VM with the given MiB of memory.
-func kvmConfig(t *testing.T, name string, memory int64) VMConfig {
+func kvmConfig(t *testing.T, name string, memory int64) QEMUConfig {
 	t.Helper()
 	guest := os.Getenv("COLOD_GUEST")
 	if guest == "" {
@@ -33,7 +33,7 @@ func kvmConfig(t *testing.T, name string, memory int64) VMConfig {
 	dir, err := os.MkdirTemp("", "colod-qmp-")
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return VMConfig{
+	return QEMUConfig{
 		Name: name, Binary: os.Getenv("COLOD_QEMU"), Accel: KVM, Memory: memory << 20, RunDir: filepath.Join(dir, name), StartTimeout: time.Minute,
 		Kernel: filepath.Join(guest, "vmlinuz"), Initrd: filepath.Join(guest, "base.cpio"),
 		Append: `console=ttyS0 quiet nokaslr mitigations=off panic=-1 rdinit=/bin/sh -- -c "mkdir -p /proc; mount -t proc proc /proc; while :; do read a b </proc/uptime; echo $a; read -t 1 c; done"`,
@@ -43,7 +43,7 @@ func kvmConfig(t *testing.T, name string, memory int64) VMConfig {
 var uptime = regexp.MustCompile(`(?m)^([0-9]+\.[0-9]+)\r$`)
 
 // uptimes are the times since boot that a QEMU's VM has printed.
-func uptimes(t *testing.T, v *VM) (all []time.Duration) {
+func uptimes(t *testing.T, v *QEMU) (all []time.Duration) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(v.RunDir(), FileConsole))
 	must.OK(t, err)
@@ -56,13 +56,13 @@ func uptimes(t *testing.T, v *VM) (all []time.Duration) {
 }
 
 // nextUptime waits for the next line of the VM in each QEMU.
-func nextUptime(t *testing.T, vms ...*VM) (next []time.Duration) {
+func nextUptime(t *testing.T, qemus ...*QEMU) (next []time.Duration) {
 	t.Helper()
 	var was []int
-	for _, v := range vms {
+	for _, v := range qemus {
 		was = append(was, len(uptimes(t, v)))
 	}
-	for i, v := range vms {
+	for i, v := range qemus {
 		end := time.Now().Add(3 * time.Minute)
 		for len(uptimes(t, v)) == was[i] {
 			if time.Now().After(end) {
@@ -77,7 +77,7 @@ func nextUptime(t *testing.T, vms ...*VM) (next []time.Duration) {
 
 // counterOffset is how far the VM's time stamp counter is from the host's, in ticks; debugfs has to
 // be mounted.
-func counterOffset(t *testing.T, v *VM) int64 {
+func counterOffset(t *testing.T, v *QEMU) int64 {
 	t.Helper()
 	found, _ := filepath.Glob(fmt.Sprintf("/sys/kernel/debug/kvm/%d-*/vcpu0/tsc-offset", v.PID()))
 	if len(found) != 1 {
@@ -126,7 +126,7 @@ func TestKVMTimers(t *testing.T) {
 		cpu  string // to the letter; "": as colod launches it
 	}{{"colod's processor", ""}, {"timers by the counter", "host"}} {
 		t.Run(c.name, func(t *testing.T) {
-			config := func(name string, incoming bool) VMConfig {
+			config := func(name string, incoming bool) QEMUConfig {
 				cfg := kvmConfig(t, name, 128)
 				cfg.CPU, cfg.SameCPU = c.cpu, c.cpu != ""
 				if incoming && !cfg.SameCPU {

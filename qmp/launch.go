@@ -39,7 +39,7 @@ const (
 var nameRule = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
 
 // complete fills in defaults and returns every problem of the configuration.
-func (c *VMConfig) complete() error {
+func (c *QEMUConfig) complete() error {
 	var errs []error
 	bad := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
 	if !nameRule().MatchString(c.Name) {
@@ -109,7 +109,7 @@ func defaultCPU(a Accel) string {
 
 // args is QEMU's command line. It must not differ between the two sides in anything that is part of
 // the migrated state.
-func (c *VMConfig) args(incoming bool) []string {
+func (c *QEMUConfig) args(incoming bool) []string {
 	a := []string{
 		"-name", "guest=" + c.Name + ",process=colod-" + c.Name,
 		"-nodefaults", "-no-user-config", "-display", "none",
@@ -153,7 +153,7 @@ func (c *VMConfig) args(incoming bool) []string {
 	return a
 }
 
-func (c *VMConfig) socket(file string) string {
+func (c *QEMUConfig) socket(file string) string {
 	return filepath.Join(c.RunDir, socketName(file, c.key))
 }
 
@@ -164,7 +164,7 @@ func monitorOption(path string) string { return "unix:" + path + ",server=on,wai
 
 // environ is QEMU's environment: the variables that a program needs, and none of colod's own
 // service-manager sockets.
-func (c *VMConfig) environ() []string {
+func (c *QEMUConfig) environ() []string {
 	var env []string
 	for _, k := range []string{"PATH", "HOME", "LANG", "LC_ALL", "TMPDIR", "XDG_RUNTIME_DIR", "LD_LIBRARY_PATH"} {
 		if v, ok := os.LookupEnv(k); ok {
@@ -179,11 +179,11 @@ func (c *VMConfig) environ() []string {
 }
 
 // Launch starts a QEMU, which runs its VM at once, or, with incoming, waits for
-// [VM.PrepareSecondary]. It returns when the monitor answers. The process is in a session of its
+// [QEMU.PrepareSecondary]. It returns when the monitor answers. The process is in a session of its
 // own with its own files for output: it outlives colod. What a dead QEMU left in RunDir is cleaned;
-// a live one gives [ErrVMRunning].
-func Launch(ctx context.Context, cfg VMConfig, incoming bool) (*VM, error) {
-	fail := func(err error) (*VM, error) {
+// a live one gives [ErrQEMURunning].
+func Launch(ctx context.Context, cfg QEMUConfig, incoming bool) (*QEMU, error) {
+	fail := func(err error) (*QEMU, error) {
 		return nil, fmt.Errorf("launch QEMU for %s: %w", cfg.Name, err)
 	}
 	reg, proc, err := start(&cfg, incoming)
@@ -202,7 +202,7 @@ func Launch(ctx context.Context, cfg VMConfig, incoming bool) (*VM, error) {
 }
 
 // start launches QEMU and writes its registry; the monitor may not be open yet. cfg is completed.
-func start(cfg *VMConfig, incoming bool) (registry, *process, error) {
+func start(cfg *QEMUConfig, incoming bool) (registry, *process, error) {
 	none := func(err error) (registry, *process, error) { return registry{}, nil, err }
 	if err := cfg.complete(); err != nil {
 		return none(err)
@@ -287,7 +287,7 @@ func (e *StartError) Unwrap() error { return e.Err }
 func startError(p *process, log string, err error) error {
 	select {
 	case <-p.exited:
-		err = fmt.Errorf("%w: %s", ErrVMDied, p.status())
+		err = fmt.Errorf("%w: %s", ErrQEMUDied, p.status())
 	default:
 	}
 	if tail := logTail(log); tail != "" {
@@ -304,7 +304,7 @@ func abort(p *process, dir string) {
 	_ = cleanRunDir(dir) // the next launch does it again
 }
 
-func startQEMU(reg *registry, cfg *VMConfig, taps []*os.File, start func(*exec.Cmd) error) (*process, error) {
+func startQEMU(reg *registry, cfg *QEMUConfig, taps []*os.File, start func(*exec.Cmd) error) (*process, error) {
 	log, err := os.OpenFile(reg.Log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open QEMU's log: %w", err)
@@ -342,7 +342,7 @@ func startQEMU(reg *registry, cfg *VMConfig, taps []*os.File, start func(*exec.C
 
 // command returns the command that starts QEMU, in a sandbox of its own unless the configuration
 // says otherwise.
-func (c *VMConfig) command(line []string) (*exec.Cmd, error) {
+func (c *QEMUConfig) command(line []string) (*exec.Cmd, error) {
 	spec, confined := c.cellSpec(line)
 	spec.Unlimited = !confined
 	spec.Inspectable = true // by the next colod, which is not its parent
@@ -358,10 +358,10 @@ func claimRunDir(dir string) error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil: // unreadable: the socket below decides
 	case reg.alive():
-		return fmt.Errorf("%w as pid %d in %s: adopt it or end it first", ErrVMRunning, reg.PID, dir)
+		return fmt.Errorf("%w as pid %d in %s: adopt it or end it first", ErrQEMURunning, reg.PID, dir)
 	}
 	if pid, err := monitorPID(dir); err == nil {
-		return fmt.Errorf("%w as pid %d in %s: adopt it or end it first", ErrVMRunning, pid, dir)
+		return fmt.Errorf("%w as pid %d in %s: adopt it or end it first", ErrQEMURunning, pid, dir)
 	}
 	return cleanRunDir(dir)
 }
@@ -369,8 +369,8 @@ func claimRunDir(dir string) error {
 // attach connects both monitors. proc is the process that was started, or nil to take the process
 // that answers. attach waits for a socket that is not there yet as long as started reports true,
 // or, with proc, as long as proc lives.
-func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, started func() bool) (_ *VM, err error) {
-	v := &VM{cfg: cfg, reg: reg, proc: proc}
+func attach(ctx context.Context, cfg QEMUConfig, reg registry, proc *process, started func() bool) (_ *QEMU, err error) {
+	v := &QEMU{cfg: cfg, reg: reg, proc: proc}
 	defer func() {
 		if err != nil {
 			v.closeMonitors()
@@ -395,7 +395,7 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 			}
 			select {
 			case <-exited:
-				return nil, ErrVMDied
+				return nil, ErrQEMUDied
 			case <-ctx.Done(): // the next attempt says so
 			case <-time.After(2 * time.Millisecond):
 			}
@@ -408,7 +408,7 @@ func attach(ctx context.Context, cfg VMConfig, reg registry, proc *process, star
 	if v.proc == nil {
 		pid, err := netconn.FindPeerPID(main)
 		if err == nil && reg.PID != 0 && pid != reg.PID {
-			err = fmt.Errorf("%w: the monitor belongs to process %d, the registry says %d", ErrNoVM, pid, reg.PID)
+			err = fmt.Errorf("%w: the monitor belongs to process %d, the registry says %d", ErrNoQEMU, pid, reg.PID)
 		}
 		if err == nil {
 			v.proc, err = openProcess(pid, nil)

@@ -58,7 +58,7 @@ func keepEnd(path string, size int64) error {
 	return os.WriteFile(LogBefore(path), b, 0o600)
 }
 
-func (v *VM) logFiles() []string {
+func (v *QEMU) logFiles() []string {
 	if v.cfg.RunDir == "" || v.reg.Accel == "" {
 		return nil // another program has started QEMU, and its log may have more than QEMU's messages
 	}

@@ -60,7 +60,7 @@ type qomProperty struct{ Name, Type string }
 
 // MachineType is the type of the VM's machine with its version, such as pc-i440fx-7.2, also if it
 // was launched as pc.
-func (v *VM) MachineType(ctx context.Context) (string, error) { return machineType(ctx, v.mon) }
+func (v *QEMU) MachineType(ctx context.Context) (string, error) { return machineType(ctx, v.mon) }
 
 func machineType(ctx context.Context, q *Monitor) (string, error) {
 	var kind string
@@ -71,7 +71,7 @@ func machineType(ctx context.Context, q *Monitor) (string, error) {
 }
 
 // Size is how many bytes of memory and how many processors the VM has.
-func (v *VM) Size(ctx context.Context) (memory int64, cpus int, err error) {
+func (v *QEMU) Size(ctx context.Context) (memory int64, cpus int, err error) {
 	if memory, cpus, err = machineSize(ctx, v.mon); err != nil {
 		err = fmt.Errorf("ask for memory and processors: %w", err)
 	}
@@ -92,7 +92,7 @@ func machineSize(ctx context.Context, q *Monitor) (int64, int, error) {
 
 // ReadMachine asks QEMU for the VM's hardware. It takes some hundred commands; the VM runs
 // meanwhile.
-func (v *VM) ReadMachine(ctx context.Context) (*Machine, error) { return readMachine(ctx, v.mon) }
+func (v *QEMU) ReadMachine(ctx context.Context) (*Machine, error) { return readMachine(ctx, v.mon) }
 
 func readMachine(ctx context.Context, q *Monitor) (*Machine, error) {
 	m := &Machine{Version: q.Version()}
@@ -233,7 +233,7 @@ func (r *deviceReader) device(ctx context.Context, path string, props []qomPrope
 
 // Expect is the machine that a configuration makes. QEMU is started for it, does not run the VM,
 // has neither network nor disks, and is ended again.
-func Expect(ctx context.Context, cfg VMConfig) (*Machine, error) {
+func Expect(ctx context.Context, cfg QEMUConfig) (*Machine, error) {
 	fail := func(err error) (*Machine, error) {
 		return nil, fmt.Errorf("make the configuration's machine to compare with: %w", err)
 	}

@@ -59,7 +59,7 @@ func TestExpect(t *testing.T) {
 	expect := func(args ...string) *Machine {
 		t.Helper()
 		ctx := testContext(t, 2*time.Minute)
-		m, err := Expect(ctx, VMConfig{Name: "x", Accel: TCG, Memory: 64 << 20, RunDir: t.TempDir(), Args: args, StartTimeout: time.Minute})
+		m, err := Expect(ctx, QEMUConfig{Name: "x", Accel: TCG, Memory: 64 << 20, RunDir: t.TempDir(), Args: args, StartTimeout: time.Minute})
 		must.OK(t, err)
 		return m
 	}
@@ -100,7 +100,7 @@ func TestExpect(t *testing.T) {
 // from a disk's size and partition table must not be compared.
 func TestExpectIgnoresGeometry(t *testing.T) {
 	need.QEMU(t)
-	m, err := Expect(testContext(t, 2*time.Minute), VMConfig{
+	m, err := Expect(testContext(t, 2*time.Minute), QEMUConfig{
 		Name: "x", Accel: TCG, Memory: 64 << 20, RunDir: t.TempDir(), StartTimeout: time.Minute,
 		Args: []string{"-drive", "file=/x,if=virtio", "-drive", "file=/y,if=ide"},
 	})

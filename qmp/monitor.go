@@ -36,7 +36,7 @@ type Monitor struct {
 	events  fanout
 	turn    chan struct{} // holds one token: the right to run an ordinary command
 	unans   atomic.Int32  // commands that were given up, and whose reply is still due
-	pid     atomic.Int32  // of QEMU, if a [VM] owns this monitor
+	pid     atomic.Int32  // of QEMU, if a [QEMU] owns this monitor
 
 	mu   sync.Mutex
 	busy string // command that has the turn

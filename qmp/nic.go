@@ -21,7 +21,7 @@ import (
 var tunnelProps = []string{"host_tunnel", "host_tunnel_csum", "guest_tunnel", "guest_tunnel_csum"}
 
 // nics are the VM's network cards; none without a tap.
-func (c *VMConfig) nics() []NIC {
+func (c *QEMUConfig) nics() []NIC {
 	if c.Tap == "" {
 		return nil
 	}
@@ -30,7 +30,7 @@ func (c *VMConfig) nics() []NIC {
 
 // NICArgs are QEMU's arguments for the VM's network cards. Cards with a place on the PCI bus come
 // first: QEMU gives the others the free places.
-func (c *VMConfig) NICArgs() []string {
+func (c *QEMUConfig) NICArgs() []string {
 	var placed, others []string
 	ports := uint64(0)
 	for i, n := range c.nics() {
@@ -50,7 +50,7 @@ func (c *VMConfig) NICArgs() []string {
 	return append(append(pciPorts(ports), placed...), others...)
 }
 
-func (c *VMConfig) nicArgs(i int, n NIC, place string) []string {
+func (c *QEMUConfig) nicArgs(i int, n NIC, place string) []string {
 	// use-disabled-flag=off: a virtio device notes that its bus mastering is off in a flag which is
 	// part of the migrated state only while it is set (QEMU 7.2 to 11.1, hw/virtio/virtio.c). A
 	// secondary that loads a checkpoint at a moment of its boot at which the flag is set, from a
@@ -95,8 +95,8 @@ func pciPorts(n uint64) (ports []string) {
 	return ports
 }
 
-// Tunnels reports whether the VM's NIC may offer what [VMConfig.Tunnels] says.
-func (v *VM) Tunnels() bool {
+// Tunnels reports whether the VM's NIC may offer what [QEMUConfig.Tunnels] says.
+func (v *QEMU) Tunnels() bool {
 	return !slices.ContainsFunc(v.reg.Args, func(a string) bool { return strings.Contains(a, ","+tunnelProps[0]+"=off") })
 }
 

@@ -22,7 +22,7 @@ func TestNICPlace(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		m, err := Expect(ctx, VMConfig{
+		m, err := Expect(ctx, QEMUConfig{
 			Name: "g", Machine: c.machine, Memory: 64 << 20, SMP: 1, Accel: TCG, CPU: "qemu64", RunDir: os.TempDir(),
 			Tap: "vm0", MAC: "52:54:00:12:34:56", NICPlace: c.place,
 		})
@@ -49,7 +49,7 @@ func TestSeveralNICs(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		m, err := Expect(ctx, VMConfig{
+		m, err := Expect(ctx, QEMUConfig{
 			Name: "g", Machine: c.machine, Memory: 64 << 20, SMP: 1, Accel: TCG, CPU: "qemu64", RunDir: os.TempDir(),
 			Tap: "vm0", MAC: "52:54:00:12:34:56", MoreNICs: []NIC{{Tap: "vm1", MAC: "52:54:00:12:34:57", Place: c.second}, {Tap: "vm2", MAC: "52:54:00:12:34:58", Place: c.third}},
 		})

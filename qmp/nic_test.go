@@ -21,19 +21,19 @@ func TestTunnelsAreNotOffered(t *testing.T) {
 	since102 := program("  host_tso4=<bool> - on/off (default: true)\\n  host_tunnel=<bool> - on/off (default: true)\\n")
 	for _, c := range []struct {
 		name   string
-		cfg    VMConfig
+		cfg    QEMUConfig
 		offers bool
 	}{
-		{"an older QEMU", VMConfig{Binary: old}, true},
-		{"a newer QEMU", VMConfig{Binary: since102}, false},
-		{"a copy of one that offers them", VMConfig{Binary: since102, Tunnels: true}, true},
+		{"an older QEMU", QEMUConfig{Binary: old}, true},
+		{"a newer QEMU", QEMUConfig{Binary: since102}, false},
+		{"a copy of one that offers them", QEMUConfig{Binary: since102, Tunnels: true}, true},
 	} {
 		c.cfg.Tap, c.cfg.MAC = "tap0", "52:54:00:12:34:56"
 		args := c.cfg.NICArgs()
 		n := strings.Count(strings.Join(args, " "), "tunnel")
-		vm := VM{reg: registry{Args: args}}
-		if vm.Tunnels() != c.offers || c.offers != (n == 0) || !c.offers && n != 4 {
-			t.Errorf("%s: offered %t, want %t: %q", c.name, vm.Tunnels(), c.offers, args)
+		qemu := QEMU{reg: registry{Args: args}}
+		if qemu.Tunnels() != c.offers || c.offers != (n == 0) || !c.offers && n != 4 {
+			t.Errorf("%s: offered %t, want %t: %q", c.name, qemu.Tunnels(), c.offers, args)
 		}
 	}
 }

@@ -27,7 +27,7 @@ const (
 // kernel hangs in the next write to it. The state of a packed queue is in the checkpoint as a
 // whole. Linux uses packed queues since 5.0.
 //
-// use-disabled-flag=off is there for the reason that [VMConfig.NICArgs] gives.
+// use-disabled-flag=off is there for the reason that [QEMUConfig.NICArgs] gives.
 func AgentArgs(path string) []string { return formatAgentArgs(path, "packed=on") }
 
 func formatAgentArgs(path, queues string) []string {
@@ -45,7 +45,7 @@ func formatAgentArgs(path, queues string) []string {
 // queues in each checkpoint, which nearly doubles the shortest pause. A legacy device has no packed
 // queues, so it relies on the secondary's reset after a reboot, as network cards and disks do
 // (package qemucheck).
-func (c *VMConfig) defaultAgentArgs() []string {
+func (c *QEMUConfig) defaultAgentArgs() []string {
 	if c.Agent || !c.Traits.AgentPort {
 		return nil
 	}
@@ -63,13 +63,13 @@ var takesAgentsPlace = lazyre.New(`org\.qemu\.guest_agent\.0|^--?readconfig$` +
 
 // HasRoomForAgent reports whether the port of [AgentArgs] fits beside the VM's network cards and
 // the administrator's arguments.
-func (c *VMConfig) HasRoomForAgent() bool {
+func (c *QEMUConfig) HasRoomForAgent() bool {
 	return !slices.ContainsFunc(slices.Concat(c.NICArgs(), c.Args), takesAgentsPlace().MatchString)
 }
 
 // AgentSocket is the path of the socket behind the port that [AgentArgs] make; empty: the VM has
 // none.
-func (v *VM) AgentSocket(ctx context.Context) (string, error) {
+func (v *QEMU) AgentSocket(ctx context.Context) (string, error) {
 	var backends []struct{ Label, Filename string }
 	if err := v.mon.Run(ctx, "query-chardev", nil, &backends); err != nil {
 		return "", fmt.Errorf("find the guest agent's socket: %w", err)

@@ -10,7 +10,7 @@ import (
 // The port that no setting asks for follows all other devices, and a copy can tell it from the port
 // that each host makes from the configuration.
 func TestDefaultAgentPort(t *testing.T) {
-	c := VMConfig{Name: "x", Accel: TCG, Machine: "pc", RunDir: "/run/x", Screen: true, Crashes: true, Args: []string{"-device", "virtio-serial"}}
+	c := QEMUConfig{Name: "x", Accel: TCG, Machine: "pc", RunDir: "/run/x", Screen: true, Crashes: true, Args: []string{"-device", "virtio-serial"}}
 	without := c.args(false)
 	c.Traits.AgentPort = true
 	with := c.args(false)

@@ -17,7 +17,7 @@ type Info struct {
 	Support Support
 	Why     string   // sentence for Support
 	Missing []string // what colod needs and this program lacks, each with its kind; empty: all there
-	// OutOfBand is whether it takes commands while its main loop hangs, see [VM.Yank]. The QEMU of
+	// OutOfBand is whether it takes commands while its main loop hangs, see [QEMU.Yank]. The QEMU of
 	// Proxmox VE does not.
 	OutOfBand bool
 }
@@ -93,32 +93,32 @@ func Probe(ctx context.Context, binary string) (Info, error) {
 type bare struct {
 	over chan struct{} // closed when it has ended
 	proc *process
-	vm   *VM
+	qemu *QEMU
 	mon  *Monitor
 	log  string
 }
 
 // LaunchBare starts a QEMU that has memory and the block nodes of args, but no processors and no
 // devices. It may use the sockets in the directory peer. It ends with stop, or with this process.
-func LaunchBare(ctx context.Context, binary, dir, peer string, args ...string) (vm *VM, stop func(), err error) {
+func LaunchBare(ctx context.Context, binary, dir, peer string, args ...string) (qemu *QEMU, stop func(), err error) {
 	path, err := lookBinary(binary)
 	if err != nil {
 		return nil, nil, err
 	}
-	cfg := VMConfig{Name: "probe", RunDir: dir, Reach: []string{peer}}
+	cfg := QEMUConfig{Name: "probe", RunDir: dir, Reach: []string{peer}}
 	q, err := cfg.startBare(ctx, path, append([]string{"-machine", "none", "-m", "8M"}, args...))
 	if err != nil {
 		return nil, nil, err
 	}
-	return q.vm, q.end, nil
+	return q.qemu, q.end, nil
 }
 
 // startBare runs path with args and a monitor in dir, and waits for the monitor.
 func startBare(ctx context.Context, path, dir string, args ...string) (*bare, error) {
-	return (&VMConfig{Name: "probe", RunDir: dir}).startBare(ctx, path, args)
+	return (&QEMUConfig{Name: "probe", RunDir: dir}).startBare(ctx, path, args)
 }
 
-func (c *VMConfig) startBare(ctx context.Context, path string, args []string) (*bare, error) {
+func (c *QEMUConfig) startBare(ctx context.Context, path string, args []string) (*bare, error) {
 	dir := c.RunDir
 	q := &bare{log: filepath.Join(dir, FileLog), over: make(chan struct{})}
 	reg := registry{QMP: filepath.Join(dir, FileQMP), Log: q.log}
@@ -136,7 +136,7 @@ func (c *VMConfig) startBare(ctx context.Context, path string, args []string) (*
 		q.end()
 		return nil, err
 	}
-	q.vm, q.mon = v, v.mon
+	q.qemu, q.mon = v, v.mon
 	return q, nil
 }
 

@@ -37,7 +37,7 @@ func flagName(part string) string {
 
 // cpu is QEMU's argument -cpu. Both hosts have the same accelerator and configuration, and so the
 // same processor.
-func (c *VMConfig) cpu() string {
+func (c *QEMUConfig) cpu() string {
 	switch {
 	case c.SameCPU:
 		return c.CPU
@@ -79,7 +79,7 @@ func (m *Monitor) UsesKVM(ctx context.Context) (bool, error) {
 }
 
 // Processor asks QEMU for the VM's processor.
-func (v *VM) Processor(ctx context.Context) (Processor, error) {
+func (v *QEMU) Processor(ctx context.Context) (Processor, error) {
 	fail := func(err error) (Processor, error) { return Processor{}, fmt.Errorf("ask for the processor: %w", err) }
 	p := Processor{Accel: TCG.String(), CPU: cpuArgument(v.reg.Args)}
 	usesKVM, err := v.mon.UsesKVM(ctx)

@@ -21,7 +21,7 @@ func TestSteadyCPU(t *testing.T) {
 		"Skylake-Server-v4,-rdrand,+aes": "Skylake-Server-v4,-rdrand,+aes" + off,
 		"host,+tsc-deadline,tsc_deadline=on,invtsc,-invtsc,tsc-frequency=2000000000": "host,tsc-frequency=2000000000" + off,
 	} {
-		c := VMConfig{Name: "g", Accel: KVM, CPU: cpu, Memory: 64 << 20, RunDir: "/run/g"}
+		c := QEMUConfig{Name: "g", Accel: KVM, CPU: cpu, Memory: 64 << 20, RunDir: "/run/g"}
 		must.OK(t, c.complete())
 		if got := cpuArgument(append([]string{"qemu"}, c.args(false)...)); got != want {
 			t.Errorf("%q: QEMU gets %q, want %q", cpu, got, want)
@@ -35,7 +35,7 @@ func TestSteadyCPU(t *testing.T) {
 			t.Errorf("%q: an emulated guest gets another processor: %q", c.CPU, c.args(false))
 		}
 	}
-	c := VMConfig{Accel: TCG, CPU: "qemu64,hv_time,+ssse3,hv-spinlocks=0x1fff"}
+	c := QEMUConfig{Accel: TCG, CPU: "qemu64,hv_time,+ssse3,hv-spinlocks=0x1fff"}
 	if got := c.cpu(); got != "qemu64,+ssse3" {
 		t.Errorf("an emulated guest gets what only KVM has: %q", got)
 	}
@@ -92,7 +92,7 @@ func TestUsesKVM(t *testing.T) {
 // refuse what a later release may remove.
 func TestRealWithoutDeprecatedCommands(t *testing.T) {
 	ctx := testContext(t, 2*time.Minute)
-	start := func(name string, incoming bool) *VM {
+	start := func(name string, incoming bool) *QEMU {
 		cfg := testConfig(t, name)
 		cfg.Args = []string{"-compat", "deprecated-input=reject,deprecated-output=hide"}
 		v := launch(t, cfg, incoming)

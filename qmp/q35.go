@@ -13,11 +13,11 @@ import (
 // already (ich9_lpc_post_load). QEMU 11.1 resets the secondary before each load, which unmaps them.
 const rcrbPath = "/machine/acpi-device/lpc-rcrb-mmio[0]"
 
-// unmapTimeout bounds the port accesses of [VM.BeforeLoad], for which a takeover waits.
+// unmapTimeout bounds the port accesses of [QEMU.BeforeLoad], for which a takeover waits.
 const unmapTimeout = 2 * time.Second
 
 // abortsAtLoad reports whether this QEMU cannot load a checkpoint while its RCRB is mapped.
-func (v *VM) abortsAtLoad(ctx context.Context) (bool, error) {
+func (v *QEMU) abortsAtLoad(ctx context.Context) (bool, error) {
 	if !v.Version().Less(11, 1, 0) {
 		return false, nil
 	}
@@ -28,7 +28,7 @@ func (v *VM) abortsAtLoad(ctx context.Context) (bool, error) {
 // BeforeLoad returns what a secondary has to do in each checkpoint, after it has stopped and before
 // the state arrives; nil for nothing. With it a VM with machine q35 stays protected when it
 // reboots.
-func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error) {
+func (v *QEMU) BeforeLoad(ctx context.Context) (func(context.Context) error, error) {
 	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
 		return nil, err
 	}
@@ -49,16 +49,16 @@ func (v *VM) BeforeLoad(ctx context.Context) (func(context.Context) error, error
 	}, nil
 }
 
-// MakeCopyable prepares a VM with machine q35 for [VM.StartColo]. Other VMs can be copied as they
+// MakeCopyable prepares a VM with machine q35 for [QEMU.StartColo]. Other VMs can be copied as they
 // are.
 //
 // The VM loses the place of its RCRB, until it is reset. That saves the secondary the work of
-// [VM.BeforeLoad]. Operating systems use the RCRB when they start, for the chipset's own watchdog
+// [QEMU.BeforeLoad]. Operating systems use the RCRB when they start, for the chipset's own watchdog
 // and for interrupts, and both keep their settings.
 //
 // The VM is paused meanwhile, because it may be using the same two I/O ports; pausing is called
 // right before.
-func (v *VM) MakeCopyable(ctx context.Context, pausing func()) error {
+func (v *QEMU) MakeCopyable(ctx context.Context, pausing func()) error {
 	if aborts, err := v.abortsAtLoad(ctx); err != nil || !aborts {
 		return err
 	}
@@ -85,7 +85,7 @@ func (v *VM) MakeCopyable(ctx context.Context, pausing func()) error {
 }
 
 // unmapRCRB clears RCBA, the register 0xf0 of the PCI device 1f.0.
-func (v *VM) unmapRCRB(ctx context.Context) error {
+func (v *QEMU) unmapRCRB(ctx context.Context) error {
 	port := func(command string) (value string, err error) {
 		err = v.mon.Run(ctx, "human-monitor-command", map[string]string{"command-line": command}, &value)
 		_, value, _ = strings.Cut(strings.TrimSpace(value), "= ")

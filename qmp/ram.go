@@ -26,7 +26,7 @@ type RAM struct {
 
 // RAM finds the VM's memory. Reading it needs the rights of ptrace, as TapFD does. Without them
 // only the reads fail, because the memory's name alone is enough to offer digests of its pages.
-func (v *VM) RAM(ctx context.Context) (*RAM, error) {
+func (v *QEMU) RAM(ctx context.Context) (*RAM, error) {
 	var text string
 	if err := v.mon.Run(ctx, "human-monitor-command", map[string]string{"command-line": "gpa2hva 0"}, &text); err != nil {
 		return nil, fmt.Errorf("ask for the VM's memory: %w", err)

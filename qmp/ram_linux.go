@@ -76,12 +76,12 @@ func (r *RAM) read(dst []byte, pieces []unix.RemoteIovec) error {
 	got, err := unix.ProcessVMReadv(r.pid, local[:], pieces, 0)
 	select {
 	case <-r.died:
-		return ErrVMDied
+		return ErrQEMUDied
 	default:
 	}
 	switch {
 	case errors.Is(err, unix.ESRCH):
-		return ErrVMDied
+		return ErrQEMUDied
 	case errors.Is(err, unix.EPERM):
 		return fmt.Errorf("%s: %w", sandbox.ExplainRefusedAccess(), err)
 	case err != nil:

@@ -15,9 +15,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestReadsEndWithTheVM: they need no descriptor, so they must not reach a process that has got
+// TestReadsEndWithQEMU: they need no descriptor, so they must not reach a process that has got
 // QEMU's number.
-func TestReadsEndWithTheVM(t *testing.T) {
+func TestReadsEndWithQEMU(t *testing.T) {
 	memory, err := unix.Mmap(-1, 0, pageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	must.OK(t, err)
 	defer unix.Munmap(memory)
@@ -31,7 +31,7 @@ func TestReadsEndWithTheVM(t *testing.T) {
 		t.Errorf("read %q, gathered %q", read, gathered)
 	}
 	close(died)
-	if _, err := r.ReadAt(read, 0); !errors.Is(err, ErrVMDied) {
+	if _, err := r.ReadAt(read, 0); !errors.Is(err, ErrQEMUDied) {
 		t.Errorf("after the end: %v", err)
 	}
 }
@@ -66,7 +66,7 @@ func TestAwaitCPUTime(t *testing.T) {
 // TestEveryQEMUIsInspectable: also a QEMU without a sandbox. Package sandbox tests what that does.
 func TestEveryQEMUIsInspectable(t *testing.T) {
 	for _, reach := range [][]string{nil, {ReachEverything}} {
-		cmd, err := (&VMConfig{Reach: reach, RunDir: t.TempDir()}).command([]string{"/usr/bin/qemu"})
+		cmd, err := (&QEMUConfig{Reach: reach, RunDir: t.TempDir()}).command([]string{"/usr/bin/qemu"})
 		must.OK(t, err)
 		line := strings.Join(cmd.Args, " ")
 		if !strings.Contains(line, `"Inspectable":true`) || strings.Contains(line, `"Unlimited":true`) != (reach != nil) {

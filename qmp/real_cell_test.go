@@ -67,7 +67,7 @@ func intruder(text string) {
 // runs here, nor of colod.
 func TestRealCell(t *testing.T) {
 	other := testConfig(t, "other")
-	disk := func(cfg *VMConfig, name string) string {
+	disk := func(cfg *QEMUConfig, name string) string {
 		path := filepath.Join(filepath.Dir(cfg.RunDir), name)
 		must.OK(t, os.WriteFile(path, make([]byte, 1<<20), 0o600))
 		return path
@@ -81,7 +81,7 @@ func TestRealCell(t *testing.T) {
 
 	self, err := os.Executable()
 	must.OK(t, err)
-	reach := func(cfg VMConfig, private ...string) []string {
+	reach := func(cfg QEMUConfig, private ...string) []string {
 		t.Helper()
 		mine, backing, golden := disk(&cfg, "disk"), disk(&cfg, "backing"), disk(&cfg, "golden")
 		based := func(name, on string) string {
@@ -110,7 +110,7 @@ func TestRealCell(t *testing.T) {
 		})
 		must.OK(t, err)
 		cfg.Env = []string{intruderEnv + "=" + string(text)}
-		if _, err := Launch(testContext(t, 30*time.Second), cfg, false); !errors.Is(err, ErrVMDied) {
+		if _, err := Launch(testContext(t, 30*time.Second), cfg, false); !errors.Is(err, ErrQEMUDied) {
 			t.Fatalf("launch: %v", err)
 		}
 		b, err := os.ReadFile(filepath.Join(cfg.RunDir, FileLog))
@@ -200,8 +200,8 @@ func TestCellSpec(t *testing.T) {
 		{reach: []string{file, folder, ReachNetwork}, write: []string{file}, fill: []string{folder}, network: true},
 	} {
 		_ = os.Remove(made)
-		cfg := VMConfig{RunDir: "/run/colod/vm/g", Args: c.args, Env: c.env, Reach: c.reach, Private: c.private}
-		empty, _ := (&VMConfig{RunDir: cfg.RunDir}).cellSpec([]string{"/usr/bin/qemu-system-x86_64"})
+		cfg := QEMUConfig{RunDir: "/run/colod/vm/g", Args: c.args, Env: c.env, Reach: c.reach, Private: c.private}
+		empty, _ := (&QEMUConfig{RunDir: cfg.RunDir}).cellSpec([]string{"/usr/bin/qemu-system-x86_64"})
 		s, ok := cfg.cellSpec(append([]string{"/usr/bin/qemu-system-x86_64"}, c.args...))
 		more := func(all, usual []string) []string {
 			return slices.DeleteFunc(all, func(p string) bool { return slices.Contains(usual, p) })
@@ -212,7 +212,7 @@ func TestCellSpec(t *testing.T) {
 			t.Errorf("%q %q %q: read %q, write %q, fill %q, sockets %q, network %t, io_uring %t", c.args, c.env, c.reach, read, write, fill, socks, s.Network, s.IOUring)
 		}
 	}
-	if _, ok := (&VMConfig{Reach: []string{ReachEverything}}).cellSpec([]string{"/usr/bin/qemu"}); ok {
+	if _, ok := (&QEMUConfig{Reach: []string{ReachEverything}}).cellSpec([]string{"/usr/bin/qemu"}); ok {
 		t.Error("a QEMU that may reach everything is confined")
 	}
 }

@@ -41,7 +41,7 @@ func TestRealChangedCode(t *testing.T) {
 	a.Args = []string{"-drive", "if=floppy,format=raw,readonly=on,file=" + path}
 	b.Args = a.Args
 	p, s := launch(t, a, false), launch(t, b, true)
-	runs := func(v *VM) {
+	runs := func(v *QEMU) {
 		t.Helper()
 		before := peek(t, v, rounds)
 		must.Come(t, "two more rounds of the guest", func() bool { return peek(t, v, rounds) >= before+2 })

@@ -27,7 +27,7 @@ var echoSerial = []byte{
 }
 
 // bootConfig is a VM that runs a boot sector.
-func bootConfig(t *testing.T, name string, code []byte) VMConfig {
+func bootConfig(t *testing.T, name string, code []byte) QEMUConfig {
 	t.Helper()
 	cfg := testConfig(t, name)
 	path := filepath.Join(filepath.Dir(cfg.RunDir), "floppy.img")
@@ -40,7 +40,7 @@ func bootConfig(t *testing.T, name string, code []byte) VMConfig {
 }
 
 // echoes types on the VM's console, and waits until the VM has sent it back.
-func echoes(t *testing.T, v *VM, text string) {
+func echoes(t *testing.T, v *QEMU, text string) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(v.RunDir(), FileConsoleIn), os.O_WRONLY|unix.O_NONBLOCK, 0)
 	must.OK(t, err)
@@ -52,7 +52,7 @@ func echoes(t *testing.T, v *VM, text string) {
 }
 
 // awaitPrinted waits until the VM has printed text last.
-func awaitPrinted(t *testing.T, v *VM, text string) {
+func awaitPrinted(t *testing.T, v *QEMU, text string) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		b, err := os.ReadFile(filepath.Join(v.RunDir(), FileConsole))

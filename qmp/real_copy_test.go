@@ -91,7 +91,7 @@ func (w *slowWire) Write(b []byte) (n int, err error) {
 
 // busyPair returns a QEMU whose VM changes 58 of its 64 MiB as fast as it can, and a QEMU for its
 // secondary.
-func busyPair(t *testing.T) (p, s *VM) {
+func busyPair(t *testing.T) (p, s *QEMU) {
 	args := []string{"-drive", "if=floppy,format=raw,readonly=on,file=" + busyGuest(t, 60<<20, 1)}
 	a, b := testConfig(t, "p"), testConfig(t, "s")
 	a.Args, b.Args = args, args
@@ -107,7 +107,7 @@ func busyPair(t *testing.T) (p, s *VM) {
 }
 
 // peek reads 32 bits of the VM's memory.
-func peek(t *testing.T, v *VM, at uint32) (word uint32) {
+func peek(t *testing.T, v *QEMU, at uint32) (word uint32) {
 	t.Helper()
 	var said, address string
 	must.OK(t, v.mon.Run(testContext(t, 10*time.Second), "human-monitor-command", map[string]string{"command-line": fmt.Sprintf("xp /1wx %#x", at)}, &said))
@@ -119,7 +119,7 @@ func peek(t *testing.T, v *VM, at uint32) (word uint32) {
 
 // join makes the stream from p to s, with a wire between their relays that carries so many bytes a
 // second.
-func join(t *testing.T, p, s *VM, rate float64) (out string, cut func()) {
+func join(t *testing.T, p, s *QEMU, rate float64) (out string, cut func()) {
 	ctx := testContext(t, 20*time.Second)
 	a, b := conntest.Loopback(t)
 	in, out := filepath.Join(s.RunDir(), "state-in.sock"), filepath.Join(p.RunDir(), "state.sock")
@@ -136,7 +136,7 @@ func join(t *testing.T, p, s *VM, rate float64) (out string, cut func()) {
 // sleeps is the share of 1,000 samples, a millisecond apart, in which the VM's virtual CPU neither
 // runs nor waits for a processor. The VM never rests. The scheduler's sums would not do: they lack
 // the time that a hypervisor takes from this machine.
-func sleeps(t *testing.T, v *VM) float64 {
+func sleeps(t *testing.T, v *QEMU) float64 {
 	tids, err := v.CPUThreads(testContext(t, 10*time.Second))
 	must.OK(t, err)
 	const samples = 1000

@@ -25,7 +25,7 @@ var panics = []byte{
 // possible, and a reset.
 func TestRealCrash(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
-	config := func(name string) VMConfig {
+	config := func(name string) QEMUConfig {
 		cfg := bootConfig(t, name, panics)
 		cfg.Screen, cfg.Crashes = true, true
 		return cfg

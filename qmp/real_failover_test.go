@@ -16,7 +16,7 @@ import (
 
 // survive has v take over or continue after the relays were cut, and checks that it is an ordinary
 // running QEMU then.
-func survive(t testing.TB, v *VM) time.Duration {
+func survive(t testing.TB, v *QEMU) time.Duration {
 	t.Helper()
 	ctx := testContext(t, 20*time.Second)
 	start := time.Now()
@@ -45,7 +45,7 @@ func (x *pair) cut() {
 	x.rs.Cut()
 }
 
-func killNow(t testing.TB, v *VM) {
+func killNow(t testing.TB, v *QEMU) {
 	t.Helper()
 	must.OK(t, v.proc.kill())
 	<-v.Died()
@@ -64,7 +64,7 @@ func TestRealLossOfSecondary(t *testing.T) {
 }
 
 // freeze stops the process and waits until the kernel says so.
-func freeze(t testing.TB, v *VM) {
+func freeze(t testing.TB, v *QEMU) {
 	t.Helper()
 	must.OK(t, procstat.Freeze(v.PID()))
 }
@@ -118,7 +118,7 @@ func TestRealFrozenPeer(t *testing.T) {
 }
 
 // freezeWithin freezes v while a checkpoint is under way: at the primary's STOP.
-func freezeWithin(ctx context.Context, t testing.TB, x *pair, v *VM) bool {
+func freezeWithin(ctx context.Context, t testing.TB, x *pair, v *QEMU) bool {
 	t.Helper()
 	ev := x.p.Subscribe(0)
 	defer ev.Close()

@@ -68,7 +68,7 @@ func TestRealVariables(t *testing.T) {
 			}
 		}
 	}
-	start := func(name, vars string, incoming bool) *VM {
+	start := func(name, vars string, incoming bool) *QEMU {
 		cfg := testConfig(t, name)
 		cfg.Firmware = &Firmware{Code: code, Variables: vars}
 		return launch(t, cfg, incoming)

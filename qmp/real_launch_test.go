@@ -36,10 +36,10 @@ func TestRealLaunch(t *testing.T) {
 		t.Errorf("process name %q, %v", b, err)
 	}
 	// Its directory is taken.
-	if _, err := Launch(ctx, cfg, false); !errors.Is(err, ErrVMRunning) {
+	if _, err := Launch(ctx, cfg, false); !errors.Is(err, ErrQEMURunning) {
 		t.Errorf("second launch: %v", err)
 	}
-	if err := v.Remove(); !errors.Is(err, ErrVMRunning) {
+	if err := v.Remove(); !errors.Is(err, ErrQEMURunning) {
 		t.Errorf("Remove of a live VM: %v", err)
 	}
 	must.OK(t, v.Stop(ctx))
@@ -96,22 +96,22 @@ func TestRealLaunchErrors(t *testing.T) {
 	ctx := testContext(t, 60*time.Second)
 	for _, c := range []struct {
 		name   string
-		change func(*VMConfig)
+		change func(*QEMUConfig)
 		want   []string
 	}{
-		{"no binary", func(c *VMConfig) { c.Binary = "qemu-that-is-not-there" }, []string{"find QEMU", "apt install --no-remove qemu-system-x86"}},
-		{"not QEMU", func(c *VMConfig) { c.Binary = "/bin/false" }, []string{"QEMU ended", "exit status 1"}},
-		{"wrong option", func(c *VMConfig) { c.Args = []string{"-no-such-option"} }, []string{"exit status 1", "QEMU reported", "-no-such-option"}},
-		{"no accelerator", func(c *VMConfig) { c.Accel = 0 }, []string{"want KVM or TCG"}},
-		{"no memory", func(c *VMConfig) { c.Memory = 1000 }, []string{"memory 1000 bytes"}},
-		{"bad name", func(c *VMConfig) { c.Name = "a,b" }, []string{`name "a,b"`}},
-		{"long path", func(c *VMConfig) { c.RunDir += strings.Repeat("x", 100) }, []string{"run directory", "at most 90 bytes"}},
-		{"no kernel", func(c *VMConfig) { c.Kernel = "/nowhere/vmlinuz" }, []string{"boot file", "/nowhere/vmlinuz"}},
-		{"bad MAC", func(c *VMConfig) { c.Tap, c.MAC = "tap9", "zz" }, []string{`MAC address "zz"`}},
-		{"no tap", func(c *VMConfig) {
+		{"no binary", func(c *QEMUConfig) { c.Binary = "qemu-that-is-not-there" }, []string{"find QEMU", "apt install --no-remove qemu-system-x86"}},
+		{"not QEMU", func(c *QEMUConfig) { c.Binary = "/bin/false" }, []string{"QEMU ended", "exit status 1"}},
+		{"wrong option", func(c *QEMUConfig) { c.Args = []string{"-no-such-option"} }, []string{"exit status 1", "QEMU reported", "-no-such-option"}},
+		{"no accelerator", func(c *QEMUConfig) { c.Accel = 0 }, []string{"want KVM or TCG"}},
+		{"no memory", func(c *QEMUConfig) { c.Memory = 1000 }, []string{"memory 1000 bytes"}},
+		{"bad name", func(c *QEMUConfig) { c.Name = "a,b" }, []string{`name "a,b"`}},
+		{"long path", func(c *QEMUConfig) { c.RunDir += strings.Repeat("x", 100) }, []string{"run directory", "at most 90 bytes"}},
+		{"no kernel", func(c *QEMUConfig) { c.Kernel = "/nowhere/vmlinuz" }, []string{"boot file", "/nowhere/vmlinuz"}},
+		{"bad MAC", func(c *QEMUConfig) { c.Tap, c.MAC = "tap9", "zz" }, []string{`MAC address "zz"`}},
+		{"no tap", func(c *QEMUConfig) {
 			c.Tap, c.MAC = "colod/none", "52:54:00:12:34:56"
 		}, []string{"tap name"}},
-		{"bad env", func(c *VMConfig) { c.Env = []string{"X"} }, []string{`environment "X"`}},
+		{"bad env", func(c *QEMUConfig) { c.Env = []string{"X"} }, []string{`environment "X"`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := testConfig(t, "guest1")
@@ -139,7 +139,7 @@ func TestRealLaunchErrors(t *testing.T) {
 func TestRealAdopt(t *testing.T) {
 	ctx := testContext(t, 60*time.Second)
 	cfg := testConfig(t, "guest1")
-	if _, err := Adopt(ctx, cfg.RunDir); !errors.Is(err, ErrNoVM) {
+	if _, err := Adopt(ctx, cfg.RunDir); !errors.Is(err, ErrNoQEMU) {
 		t.Errorf("before launch: %v", err)
 	}
 	first := launch(t, cfg, false)
@@ -176,7 +176,7 @@ func TestRealAdopt(t *testing.T) {
 	v.Close()
 
 	// The dead one's directory is stale, and cleaned.
-	if _, err := Adopt(ctx, cfg.RunDir); !errors.Is(err, ErrNoVM) {
+	if _, err := Adopt(ctx, cfg.RunDir); !errors.Is(err, ErrNoQEMU) {
 		t.Errorf("dead VM: %v", err)
 	}
 	if _, err := os.Stat(socket); err == nil {
@@ -203,7 +203,7 @@ func TestRecycledPIDIsLeftAlone(t *testing.T) {
 	} {
 		r.Format, r.Name, r.QMP, r.OOB = 1, "guest1", filepath.Join(dir, FileQMP), filepath.Join(dir, FileOOB)
 		must.OK(t, r.write(dir))
-		if _, err := Adopt(ctx, dir); !errors.Is(err, ErrNoVM) {
+		if _, err := Adopt(ctx, dir); !errors.Is(err, ErrNoQEMU) {
 			t.Errorf("%+v: %v", r, err)
 		}
 		must.OK(t, r.write(dir))
@@ -215,7 +215,7 @@ func TestRecycledPIDIsLeftAlone(t *testing.T) {
 	path := qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) { _ = c.Return(cmd, "[]") })
 	r := registry{Format: 1, Name: "guest1", PID: other.Process.Pid, Start: start, Boot: boot, QMP: path}
 	must.OK(t, r.write(dir))
-	if _, err := Adopt(ctx, dir); !errors.Is(err, ErrNoVM) || !strings.Contains(err.Error(), "the monitor belongs to process") {
+	if _, err := Adopt(ctx, dir); !errors.Is(err, ErrNoQEMU) || !strings.Contains(err.Error(), "the monitor belongs to process") {
 		t.Errorf("foreign monitor: %v", err)
 	}
 	if err := unix.Kill(other.Process.Pid, 0); err != nil {
@@ -234,7 +234,7 @@ func TestRegistryErrors(t *testing.T) {
 	}
 }
 
-func TestRealHungVM(t *testing.T) {
+func TestRealHungQEMU(t *testing.T) {
 	cfg := testConfig(t, "guest1")
 	v := launch(t, cfg, false)
 	v.Close()
@@ -246,25 +246,25 @@ func TestRealHungVM(t *testing.T) {
 		t.Errorf("its registry is gone: %v", err)
 	}
 	must.OK(t, EndStale(testContext(t, 20*time.Second), cfg.RunDir))
-	if _, err := Adopt(testContext(t, time.Second), cfg.RunDir); !errors.Is(err, ErrNoVM) {
+	if _, err := Adopt(testContext(t, time.Second), cfg.RunDir); !errors.Is(err, ErrNoQEMU) {
 		t.Errorf("after EndStale: %v", err)
 	}
 }
 
 // handleOf is a handle of a process for tests.
-func handleOf(t *testing.T, pid int) *VM {
+func handleOf(t *testing.T, pid int) *QEMU {
 	t.Helper()
 	p, err := openProcess(pid, nil)
 	must.OK(t, err)
 	t.Cleanup(p.release)
-	return &VM{proc: p}
+	return &QEMU{proc: p}
 }
 
 const launchHelperEnv = "COLOD_TEST_LAUNCH"
 
 // launchHelper is a colod that launches a QEMU and dies at once.
 func launchHelper(config string) {
-	var cfg VMConfig
+	var cfg QEMUConfig
 	err := json.Unmarshal([]byte(config), &cfg)
 	if err == nil {
 		_, err = Launch(context.Background(), cfg, false)
@@ -276,7 +276,7 @@ func launchHelper(config string) {
 	_ = unix.Kill(unix.Getpid(), unix.SIGKILL)
 }
 
-func TestRealVMOutlivesItsLauncher(t *testing.T) {
+func TestRealQEMUOutlivesItsLauncher(t *testing.T) {
 	cfg := testConfig(t, "guest1")
 	b, err := json.Marshal(cfg)
 	must.OK(t, err)
@@ -331,7 +331,7 @@ func TestRealAdoptSlowStart(t *testing.T) {
 	if _, err := Identity(cfg.RunDir); err != nil {
 		t.Errorf("it is not known to run: %v", err)
 	}
-	if _, err := Launch(testContext(t, 10*time.Second), cfg, false); !errors.Is(err, ErrVMRunning) {
+	if _, err := Launch(testContext(t, 10*time.Second), cfg, false); !errors.Is(err, ErrQEMURunning) {
 		t.Errorf("another one is launched: %v", err)
 	}
 	must.OK(t, EndStale(testContext(t, 20*time.Second), cfg.RunDir))
@@ -363,7 +363,7 @@ func TestRealAdoptUnfinishedLaunch(t *testing.T) {
 }
 
 // A colod that died before it connected: QEMU waits for its first client, and the VM with it.
-func TestRealAdoptOfAVMNobodyEverSpokeTo(t *testing.T) {
+func TestRealAdoptOfAQEMUNobodyEverSpokeTo(t *testing.T) {
 	ctx := testContext(t, 30*time.Second)
 	cfg := testConfig(t, "guest1")
 	reg, proc, err := start(&cfg, false)
@@ -381,7 +381,7 @@ func TestRealAdoptOfAVMNobodyEverSpokeTo(t *testing.T) {
 
 // TestForeignLog: colod shortens no log of a QEMU that another program has started.
 func TestForeignLog(t *testing.T) {
-	v := &VM{cfg: VMConfig{RunDir: "/run/g"}, reg: registry{Log: "/var/log/libvirt/qemu/g.log"}}
+	v := &QEMU{cfg: QEMUConfig{RunDir: "/run/g"}, reg: registry{Log: "/var/log/libvirt/qemu/g.log"}}
 	if files := v.logFiles(); len(files) > 0 {
 		t.Errorf("it shortens %q", files)
 	}
@@ -391,7 +391,7 @@ func TestForeignLog(t *testing.T) {
 }
 
 func TestArgsAreTheSameOnBothSides(t *testing.T) {
-	cfg := VMConfig{Name: "g", Accel: TCG, Memory: 256 << 20, RunDir: "/run/g", Tap: "vm0", MAC: "52:54:00:12:34:56"}
+	cfg := QEMUConfig{Name: "g", Accel: TCG, Memory: 256 << 20, RunDir: "/run/g", Tap: "vm0", MAC: "52:54:00:12:34:56"}
 	must.OK(t, cfg.complete())
 	p, s := cfg.args(false), cfg.args(true)
 	if !slices.Equal(append(p, "-incoming", "defer"), s) {
@@ -402,7 +402,7 @@ func TestArgsAreTheSameOnBothSides(t *testing.T) {
 func TestEnvironKeepsServiceManagerOut(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "/run/systemd/notify")
 	t.Setenv("LISTEN_FDS", "1")
-	cfg := VMConfig{Env: []string{"A=b"}}
+	cfg := QEMUConfig{Env: []string{"A=b"}}
 	env := cfg.environ()
 	for _, e := range env {
 		if strings.HasPrefix(e, "NOTIFY_SOCKET=") || strings.HasPrefix(e, "LISTEN_FDS=") {

@@ -41,7 +41,7 @@ var dirtyDisk = sync.OnceValues(func() ([]byte, error) {
 })
 
 // loadedConfig configures a VM that keeps its memory changing and checks it.
-func loadedConfig(t testing.TB, name string) VMConfig {
+func loadedConfig(t testing.TB, name string) QEMUConfig {
 	t.Helper()
 	disk, err := dirtyDisk()
 	must.OK(t, err)
@@ -53,7 +53,7 @@ func loadedConfig(t testing.TB, name string) VMConfig {
 }
 
 // console counts what the VM printed: progress and wrong pages.
-func console(t testing.TB, v *VM) (dots, wrong int) {
+func console(t testing.TB, v *QEMU) (dots, wrong int) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(v.RunDir(), FileConsole))
 	must.OK(t, err)
@@ -61,7 +61,7 @@ func console(t testing.TB, v *VM) (dots, wrong int) {
 }
 
 // works waits until the VM has made progress and checks that its memory is right.
-func works(t testing.TB, v *VM) {
+func works(t testing.TB, v *QEMU) {
 	t.Helper()
 	from, _ := console(t, v)
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {

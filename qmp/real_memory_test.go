@@ -16,7 +16,7 @@ import (
 )
 
 // readMemoryUse returns a line of /proc/PID/smaps_rollup, in MiB.
-func readMemoryUse(t *testing.T, v *VM, name string) int {
+func readMemoryUse(t *testing.T, v *QEMU, name string) int {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", v.PID()))
 	must.OK(t, err)
 	_, line, _ := bytes.Cut(text, []byte("\n"+name+":"))
@@ -99,7 +99,7 @@ func TestRealUntouchedMemory(t *testing.T) {
 }
 
 // readHugeCache returns how many MiB of a secondary's checkpoint cache are in huge pages.
-func readHugeCache(t *testing.T, v *VM, ram *RAM) int {
+func readHugeCache(t *testing.T, v *QEMU, ram *RAM) int {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", v.PID()))
 	must.OK(t, err)
 	isCache := false

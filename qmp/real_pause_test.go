@@ -17,7 +17,7 @@ import (
 )
 
 // pauses takes n checkpoints of an idle VM and returns how long it was paused, sorted.
-func pauses(t testing.TB, p *VM, n int) []time.Duration {
+func pauses(t testing.TB, p *QEMU, n int) []time.Duration {
 	t.Helper()
 	ctx := testContext(t, 120*time.Second)
 	var d []time.Duration
@@ -44,12 +44,12 @@ func twoNodes(t testing.TB) (a, b *netnstest.NS) {
 	return a, b
 }
 
-func launchIn(t testing.TB, ns *netnstest.NS, name string, incoming bool, reach ...string) *VM {
+func launchIn(t testing.TB, ns *netnstest.NS, name string, incoming bool, reach ...string) *QEMU {
 	t.Helper()
 	cfg := testConfig(t, name)
 	cfg.Reach = reach
 	cfg.Memory = 256 << 20
-	var v *VM
+	var v *QEMU
 	must.OK(t, ns.Do(func() (err error) {
 		v, err = Launch(testContext(t, 30*time.Second), cfg, incoming)
 		return err
@@ -59,7 +59,7 @@ func launchIn(t testing.TB, ns *netnstest.NS, name string, incoming bool, reach 
 }
 
 // relayPair protects a VM over a connection that dial and accept (on the listener of host b) make.
-func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bool) net.Conn) (*VM, *relay.Relay) {
+func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bool) net.Conn) (*QEMU, *relay.Relay) {
 	t.Helper()
 	ctx := testContext(t, 60*time.Second)
 	p, s := launchIn(t, a, "p", false), launchIn(t, b, "s", true)
@@ -112,7 +112,7 @@ func relayPair(t testing.TB, a, b *netnstest.NS, wrap func(c net.Conn, server bo
 func TestRealPause(t *testing.T) {
 	many, few := need.Amount(50, 100), need.Amount(10, 100)
 	a, b := twoNodes(t)
-	report := func(name string, p *VM, n int) time.Duration {
+	report := func(name string, p *QEMU, n int) time.Duration {
 		d := pauses(t, p, n)
 		t.Logf("%-16s %3d checkpoints: p50 %v p90 %v p99 %v max %v", name, n, quantile(d, 0.5), quantile(d, 0.9), quantile(d, 0.99), d[len(d)-1])
 		return quantile(d, 0.5)

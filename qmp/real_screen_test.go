@@ -28,7 +28,7 @@ var echoKeys = []byte{
 
 // viewer connects with a VM's screen as VNC viewers do (RFC 6143, 7.1 and 7.3), and waits for a
 // picture.
-func viewer(t *testing.T, v *VM) net.Conn {
+func viewer(t *testing.T, v *QEMU) net.Conn {
 	t.Helper()
 	c, err := net.Dial("unix", Socket(v.RunDir(), FileScreen))
 	must.OK(t, err)
@@ -85,7 +85,7 @@ func press(t *testing.T, c net.Conn, key byte) {
 
 // typed types a letter as a person does, again if it does not appear: the VM may not have booted
 // yet, and QEMU drops keys while it is paused for a checkpoint.
-func typed(t *testing.T, v *VM, c net.Conn, key byte) {
+func typed(t *testing.T, v *QEMU, c net.Conn, key byte) {
 	t.Helper()
 	for range 20 {
 		press(t, c, key)
@@ -113,7 +113,7 @@ func TestRealScreen(t *testing.T) {
 
 func testScreen(t *testing.T, display []string) {
 	ctx := testContext(t, 2*time.Minute)
-	config := func(name string) VMConfig {
+	config := func(name string) QEMUConfig {
 		cfg := bootConfig(t, name, echoKeys)
 		cfg.Screen, cfg.Args = true, append(cfg.Args, display...)
 		return cfg
@@ -143,7 +143,7 @@ func testScreen(t *testing.T, display []string) {
 }
 
 // measureScreen returns the size of the VM's screen, which shows whether its display has a mode.
-func measureScreen(t *testing.T, v *VM) image.Point {
+func measureScreen(t *testing.T, v *QEMU) image.Point {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "screen.png")
 	must.OK(t, v.Picture(testContext(t, time.Minute), path))

@@ -25,7 +25,7 @@ var counts = []byte{
 }
 
 // counted is how far the VM has counted.
-func (v *VM) counted(t *testing.T) uint64 {
+func (v *QEMU) counted(t *testing.T) uint64 {
 	t.Helper()
 	var out string
 	must.OK(t, v.mon.Run(testContext(t, 20*time.Second), "human-monitor-command", map[string]string{"command-line": "xp /1wx 0x6000"}, &out))
@@ -48,7 +48,7 @@ func TestRealState(t *testing.T) {
 	}
 	var state bytes.Buffer
 	var at uint64
-	runs := func(v *VM) {
+	runs := func(v *QEMU) {
 		t.Helper()
 		if st, err := v.QueryStatus(ctx); err != nil || !st.Running {
 			t.Fatalf("the guest is %+v, %v", st, err)
@@ -99,7 +99,7 @@ func TestRealState(t *testing.T) {
 
 	cfg.RunDir += "2"
 	broken := launch(t, cfg, false)
-	if err := broken.LoadState(ctx, bytes.NewReader(state.Bytes()[:state.Len()/2])); !errors.Is(err, ErrVMDied) || !strings.Contains(err.Error(), "load of migration failed") {
+	if err := broken.LoadState(ctx, bytes.NewReader(state.Bytes()[:state.Len()/2])); !errors.Is(err, ErrQEMUDied) || !strings.Contains(err.Error(), "load of migration failed") {
 		t.Errorf("half a state: %v", err)
 	}
 }
@@ -121,7 +121,7 @@ func TestDamagedState(t *testing.T) {
 	must.OK(t, os.WriteFile(v.reg.Log, []byte("load of migration failed: Invalid argument\n"), 0o600))
 	time.AfterFunc(100*time.Millisecond, func() { v.proc.kill() })
 	err := v.LoadState(testContext(t, 10*time.Second), strings.NewReader("x"))
-	if !errors.Is(err, ErrVMDied) || !strings.Contains(err.Error(), "Invalid argument") {
+	if !errors.Is(err, ErrQEMUDied) || !strings.Contains(err.Error(), "Invalid argument") {
 		t.Error(err)
 	}
 }

@@ -53,11 +53,11 @@ func makeTap(t testing.TB, ns *netnstest.NS, name string) (sniff int) {
 	return sniff
 }
 
-func launchWithTap(t testing.TB, ns *netnstest.NS, name, tap string, incoming bool) (*VM, error) {
+func launchWithTap(t testing.TB, ns *netnstest.NS, name, tap string, incoming bool) (*QEMU, error) {
 	t.Helper()
 	cfg := loadedConfig(t, name)
 	cfg.Tap, cfg.MAC = tap, "52:54:00:12:34:56"
-	var v *VM
+	var v *QEMU
 	err := ns.Do(func() (err error) {
 		v, err = Launch(testContext(t, 30*time.Second), cfg, incoming)
 		return err

@@ -91,7 +91,7 @@ func testContext(t testing.TB, d time.Duration) context.Context {
 }
 
 // testConfig is a small VM with a run directory of its own.
-func testConfig(t testing.TB, name string) VMConfig {
+func testConfig(t testing.TB, name string) QEMUConfig {
 	t.Helper()
 	if os.Getenv("COLOD_TCG_SHIM") == "" {
 		need.Programs(t, "cc")
@@ -102,10 +102,10 @@ func testConfig(t testing.TB, name string) VMConfig {
 	dir, err := os.MkdirTemp("", "colod-qmp-") // t.TempDir's path is too long for a socket
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return VMConfig{Name: name, Binary: os.Getenv("COLOD_QEMU"), Accel: TCG, Memory: 64 << 20, RunDir: filepath.Join(dir, name), Env: []string{"LD_PRELOAD=" + so}}
+	return QEMUConfig{Name: name, Binary: os.Getenv("COLOD_QEMU"), Accel: TCG, Memory: 64 << 20, RunDir: filepath.Join(dir, name), Env: []string{"LD_PRELOAD=" + so}}
 }
 
-func launch(t testing.TB, cfg VMConfig, incoming bool) *VM {
+func launch(t testing.TB, cfg QEMUConfig, incoming bool) *QEMU {
 	t.Helper()
 	v, err := Launch(testContext(t, 30*time.Second), cfg, incoming)
 	must.OK(t, err)
@@ -113,7 +113,7 @@ func launch(t testing.TB, cfg VMConfig, incoming bool) *VM {
 	return v
 }
 
-func endAtCleanup(t testing.TB, v *VM) {
+func endAtCleanup(t testing.TB, v *QEMU) {
 	t.Cleanup(func() {
 		if err := v.Kill(testContext(t, 20*time.Second)); err != nil {
 			t.Error(err)
@@ -124,12 +124,12 @@ func endAtCleanup(t testing.TB, v *VM) {
 
 // pair is two QEMUs in COLO with relays and TCP between them.
 type pair struct {
-	p, s   *VM
+	p, s   *QEMU
 	rp, rs *relay.Relay
 }
 
 // protect makes s, launched with incoming, the secondary of p.
-func protect(t testing.TB, p, s *VM, opt relay.Options) *pair {
+func protect(t testing.TB, p, s *QEMU, opt relay.Options) *pair {
 	t.Helper()
 	ctx := testContext(t, 60*time.Second)
 	a, b := conntest.Loopback(t)

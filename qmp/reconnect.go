@@ -22,7 +22,7 @@ type reconnect struct {
 }
 
 // keepMonitor makes the main monitor's connection last as long as the process.
-func (v *VM) keepMonitor() error {
+func (v *QEMU) keepMonitor() error {
 	path, pid := v.reg.QMP, v.proc.pid
 	dial := func(ctx context.Context) (net.Conn, error) {
 		c, err := connect(ctx, path)
@@ -31,7 +31,7 @@ func (v *VM) keepMonitor() error {
 		}
 		if p, err := netconn.FindPeerPID(c); err != nil || p != pid {
 			c.Close()
-			return nil, fmt.Errorf("%w: the monitor belongs to process %d: %w", ErrNoVM, p, err)
+			return nil, fmt.Errorf("%w: the monitor belongs to process %d: %w", ErrNoQEMU, p, err)
 		}
 		return c, nil
 	}

@@ -161,11 +161,11 @@ func Socket(dir, file string) string {
 }
 
 // Identity names the QEMU process that is registered in dir: it differs for every launch. It
-// returns [ErrNoVM] if none runs.
+// returns [ErrNoQEMU] if none runs.
 func Identity(dir string) (string, error) {
 	r, err := readRegistry(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !r.alive() {
-		return "", ErrNoVM
+		return "", ErrNoQEMU
 	}
 	if err != nil {
 		return "", err

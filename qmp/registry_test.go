@@ -9,8 +9,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestDeadVMLeavesNoSockets: whatever a socket's name is, and whoever has chosen it.
-func TestDeadVMLeavesNoSockets(t *testing.T) {
+// TestDeadQEMULeavesNoSockets: whatever a socket's name is, and whoever has chosen it.
+func TestDeadQEMULeavesNoSockets(t *testing.T) {
 	dir, err := os.MkdirTemp("", "colod") // short: sockets live in it
 	must.OK(t, err)
 	defer os.RemoveAll(dir)

@@ -12,7 +12,7 @@ import (
 var displays = lazyre.New(`^(VGA|.*-vga|.*-vga-.*|virtio-gpu.*|ramfb|bochs-display|ati-vga|qxl)$`)
 
 // screenArgs come last, so that no other device gets another place on the bus by them.
-func (c *VMConfig) screenArgs() []string {
+func (c *QEMUConfig) screenArgs() []string {
 	if !c.Screen {
 		return nil
 	}
@@ -52,7 +52,7 @@ func readMachineVersion(machine string) (v Version) {
 }
 
 // ExplainCostlyDisplay returns why a VM's display makes KVM drop the secondary's page mappings in
-// each checkpoint, or "". args are the administrator's arguments, and screen is [VMConfig.Screen].
+// each checkpoint, or "". args are the administrator's arguments, and screen is [QEMUConfig.Screen].
 func ExplainCostlyDisplay(args []string, screen bool, qemu Version) string {
 	if screen {
 		args = slices.Concat(args, ScreenDevice(args))

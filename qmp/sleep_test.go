@@ -13,7 +13,7 @@ func TestGuestsCannotSuspend(t *testing.T) {
 		"pc": "PIIX4_PM", "pc-i440fx-7.2": "PIIX4_PM", "type=pc,usb=off": "PIIX4_PM", "q35": "ICH9-LPC", "pc-q35-7.2,smm=off": "ICH9-LPC", "microvm": "",
 	} {
 		own := "-global " + device + ".disable_s3=0"
-		cfg := VMConfig{Machine: machine, Accel: TCG, Args: strings.Fields(own)}
+		cfg := QEMUConfig{Machine: machine, Accel: TCG, Args: strings.Fields(own)}
 		for _, incoming := range []bool{false, true} {
 			args := strings.Join(cfg.args(incoming), " ")
 			for _, state := range []string{".disable_s3=1", ".disable_s4=1"} {

@@ -26,7 +26,7 @@ const streamName = "colod-state"
 //
 // If colod ends meanwhile, the VM keeps running as well: QEMU sees to it when the stream breaks,
 // and [Adopt] does if the VM is paused already.
-func (v *VM) SaveState(ctx context.Context, w io.Writer, still func(context.Context) error) (paused time.Duration, err error) {
+func (v *QEMU) SaveState(ctx context.Context, w io.Writer, still func(context.Context) error) (paused time.Duration, err error) {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
 	fail := func(err error) (time.Duration, error) { return 0, fmt.Errorf("save the VM's memory: %w", err) }
@@ -76,7 +76,7 @@ func stood(ev *Subscription) time.Duration {
 }
 
 // saveTo returns when the VM is paused and w has all of its state.
-func (v *VM) saveTo(ctx context.Context, w io.Writer) error {
+func (v *QEMU) saveTo(ctx context.Context, w io.Writer) error {
 	params := throttleParameters(true)
 	maps.Copy(params, map[string]any{"max-bandwidth": maxBandwidth, "downtime-limit": downtimeFirst})
 	in, err := v.stream(ctx, true)
@@ -109,7 +109,7 @@ func (v *VM) saveTo(ctx context.Context, w io.Writer) error {
 // awaitSaved follows the migration. A VM that changes its memory faster than it is written is
 // paused when a quarter more than the whole memory has been written, which bounds the size of the
 // file.
-func (v *VM) awaitSaved(ctx context.Context) error {
+func (v *QEMU) awaitSaved(ctx context.Context) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	watch, paused := v.watchCopy(), false
@@ -133,7 +133,7 @@ func (v *VM) awaitSaved(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-v.Died():
-			return fmt.Errorf("%w: %s", ErrVMDied, v.DeathReport())
+			return fmt.Errorf("%w: %s", ErrQEMUDied, v.DeathReport())
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -141,7 +141,7 @@ func (v *VM) awaitSaved(ctx context.Context) error {
 }
 
 // goOn resumes the VM, and retries as long as QEMU needs, because nobody else would resume it.
-func (v *VM) goOn(ctx context.Context) error {
+func (v *QEMU) goOn(ctx context.Context) error {
 	for {
 		err := v.leaveColo()
 		var no *Error
@@ -150,7 +150,7 @@ func (v *VM) goOn(ctx context.Context) error {
 		}
 		select {
 		case <-v.Died():
-			return errors.Join(ErrVMDied, err)
+			return errors.Join(ErrQEMUDied, err)
 		case <-ctx.Done():
 			return err
 		case <-time.After(pollInterval):
@@ -159,8 +159,8 @@ func (v *VM) goOn(ctx context.Context) error {
 }
 
 // LoadState gives a QEMU the state that SaveState has written, and returns when the VM runs. QEMU
-// must have been launched with [VMConfig.Loads]. After an error that QEMU is of no use.
-func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
+// must have been launched with [QEMUConfig.Loads]. After an error that QEMU is of no use.
+func (v *QEMU) LoadState(ctx context.Context, r io.Reader) error {
 	v.coloMu.Lock()
 	defer v.coloMu.Unlock()
 	err := v.loadFrom(ctx, r)
@@ -170,7 +170,7 @@ func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 	}
 	select { // QEMU ends if it cannot load the state, and only its last messages say why. Its connections close before.
 	case <-v.Exited():
-		err = fmt.Errorf("%w: %s", ErrVMDied, v.DeathReport())
+		err = fmt.Errorf("%w: %s", ErrQEMUDied, v.DeathReport())
 	case <-time.After(endTimeout):
 	case <-ctx.Done():
 	}
@@ -181,7 +181,7 @@ func (v *VM) LoadState(ctx context.Context, r io.Reader) error {
 // memory back first.
 const endTimeout = 5 * time.Second
 
-func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
+func (v *QEMU) loadFrom(ctx context.Context, r io.Reader) error {
 	out, err := v.stream(ctx, false)
 	if err != nil {
 		return err
@@ -214,7 +214,7 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 		select {
 		case <-tick.C:
 		case <-v.Died():
-			return ErrVMDied
+			return ErrQEMUDied
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -223,7 +223,7 @@ func (v *VM) loadFrom(ctx context.Context, r io.Reader) error {
 
 // stream gives QEMU one end of a connection for the next migration, which is an ordinary one, and
 // returns the other end.
-func (v *VM) stream(ctx context.Context, slows bool) (net.Conn, error) {
+func (v *QEMU) stream(ctx context.Context, slows bool) (net.Conn, error) {
 	// MIGRATION events would be taken for somebody else's migration.
 	if err := v.setCapability(ctx, capability{"x-colo", false}, capability{"return-path", false}, capability{"events", false}, capability{"auto-converge", slows}); err != nil {
 		return nil, err
@@ -245,7 +245,7 @@ func (v *VM) stream(ctx context.Context, slows bool) (net.Conn, error) {
 }
 
 // endStream makes QEMU report somebody else's migrations again.
-func (v *VM) endStream() {
+func (v *QEMU) endStream() {
 	ctx, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	defer cancel()
 	_ = v.setCapabilities(ctx, false, true) // the next colod does it as well
@@ -253,7 +253,7 @@ func (v *VM) endStream() {
 
 // notePause records in the registry that this colod may have paused the VM and means to resume it.
 // If colod dies, the next one resumes the VM.
-func (v *VM) notePause(on bool) error {
+func (v *QEMU) notePause(on bool) error {
 	reg := v.reg
 	if reg.Paused = on; v.cfg.RunDir == "" {
 		return nil

@@ -14,7 +14,7 @@ func TestStays(t *testing.T) {
 		"qemu -action shutdown=poweroff":                 false,
 		"qemu -action":                                   false,
 	} {
-		if v := (&VM{reg: registry{Args: strings.Fields(line)}}); v.Stays() != want {
+		if v := (&QEMU{reg: registry{Args: strings.Fields(line)}}); v.Stays() != want {
 			t.Errorf("%s: %t", line, v.Stays())
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // openTaps opens the taps of the VM's network cards for QEMU, and has its arguments name them by
 // descriptor. QEMU itself may open no tap, because it could then take the tap of any VM that is not
 // running.
-func (c *VMConfig) openTaps(args []string) (taps []*os.File, err error) {
+func (c *QEMUConfig) openTaps(args []string) (taps []*os.File, err error) {
 	for i, n := range c.nics() {
 		f, err := openTap(n.Tap)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 // BrokenDevices names the virtio devices that QEMU serves no longer, because it has found their
 // queues to be wrong. A secondary keeps that state through all later checkpoints: it is part of a
 // checkpoint only where it is set.
-func (v *VM) BrokenDevices(ctx context.Context) ([]string, error) {
+func (v *QEMU) BrokenDevices(ctx context.Context) ([]string, error) {
 	var all []struct{ Path, Name string }
 	if err := v.mon.Run(ctx, "x-query-virtio", nil, &all); err != nil {
 		return nil, fmt.Errorf("list the virtio devices: %w", err)

@@ -39,8 +39,8 @@ type host struct {
 	t       *rig.TB
 	lab     *lab.Lab
 	dir     string
-	cfg     qmp.VMConfig // of either side, but for its run directory
-	primary *qmp.VM
+	cfg     qmp.QEMUConfig // of either side, but for its run directory
+	primary *qmp.QEMU
 	n       int // protections so far
 }
 
@@ -53,13 +53,13 @@ const (
 // newHost makes the taps of both copies, boots a VM with further arguments for its kernel, and
 // waits until the VM has printed that it is ready. With change, the caller can add to QEMU's
 // configuration.
-func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.VMConfig)) *host {
+func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.QEMUConfig)) *host {
 	h := &host{t: t, lab: l}
 	var err error
 	h.dir, err = os.MkdirTemp(l.Dir(), "k") // the sockets' paths are short: lab directories are
 	t.Must(err)
 	kernel, initrd, cmdline := l.Boot()
-	h.cfg = qmp.VMConfig{
+	h.cfg = qmp.QEMUConfig{
 		Name: "guest", Binary: os.Getenv("COLOD_QEMU"), Accel: qmp.TCG, CPU: l.CPU(), Memory: memory, Kernel: kernel, Initrd: initrd,
 		Append: cmdline + " " + args, Tap: vmTap, MAC: lab.GuestMAC, Reach: []string{qmp.ReachEverything}, // the sockets are outside of its directory
 	}
@@ -109,7 +109,7 @@ func (h *host) console() []byte {
 	return b
 }
 
-func (h *host) launch(t *rig.TB, node, name string, incoming bool) (v *qmp.VM) {
+func (h *host) launch(t *rig.TB, node, name string, incoming bool) (v *qmp.QEMU) {
 	cfg := h.cfg
 	cfg.RunDir = filepath.Join(h.dir, name)
 	t.Must(h.lab.In(node, func() (err error) {
@@ -119,7 +119,7 @@ func (h *host) launch(t *rig.TB, node, name string, incoming bool) (v *qmp.VM) {
 	return v
 }
 
-func end(v *qmp.VM) error {
+func end(v *qmp.QEMU) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	err := v.Kill(ctx)
@@ -131,7 +131,7 @@ func end(v *qmp.VM) error {
 type protection struct {
 	h       *host
 	ch      channel
-	second  *qmp.VM
+	second  *qmp.QEMU
 	relays  []interface{ Cut() }
 	records chan relay.Checkpoint
 }

@@ -75,7 +75,7 @@ func measureWork(t *rig.TB, o rig.Options, l *lab.Lab, w guest.Work, res *report
 		many = 3
 	}
 	sh := report.NewSheet(title, ownUnix, differences)
-	h := newHost(t, l, "colod.work="+w.Name, guest.WorkBegins, func(cfg *qmp.VMConfig) { equip(t, cfg, w.Software, o.Log) })
+	h := newHost(t, l, "colod.work="+w.Name, guest.WorkBegins, func(cfg *qmp.QEMUConfig) { equip(t, cfg, w.Software, o.Log) })
 	for round := range res.Rounds {
 		for i := range channels {
 			ch := channels[(i+round)%len(channels)]
@@ -91,7 +91,7 @@ func measureWork(t *rig.TB, o rig.Options, l *lab.Lab, w guest.Work, res *report
 }
 
 // equip gives a VM the software that its work needs, and memory for that.
-func equip(t *rig.TB, cfg *qmp.VMConfig, software string, log func(string, ...any)) {
+func equip(t *rig.TB, cfg *qmp.QEMUConfig, software string, log func(string, ...any)) {
 	if software == "" {
 		return
 	}

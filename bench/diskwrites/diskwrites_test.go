@@ -28,9 +28,9 @@ func TestPlan(t *testing.T) {
 }
 
 func TestBusiestThreadIsNoVCPU(t *testing.T) {
-	vm, daemon := process{"QEMU on a", 10, true}, process{"colod on a", 20, false}
-	before := map[thread]time.Duration{{vm, 10}: 100, {vm, 11}: 5000, {daemon, 21}: 9000}
-	after := map[thread]time.Duration{{vm, 10}: 140, {vm, 11}: 5900, {vm, 12}: 7, {daemon, 21}: 9030}
+	qemu, daemon := process{"QEMU on a", 10, true}, process{"colod on a", 20, false}
+	before := map[thread]time.Duration{{qemu, 10}: 100, {qemu, 11}: 5000, {daemon, 21}: 9000}
+	after := map[thread]time.Duration{{qemu, 10}: 140, {qemu, 11}: 5900, {qemu, 12}: 7, {daemon, 21}: 9030}
 	if got, want := compareThreads(before, after), (usage{77, 40, "the main thread of QEMU on a"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -161,7 +161,7 @@ func (w *writer) measureReprotection() {
 	})
 	time.Sleep(200 * time.Millisecond)
 	began := time.Now()
-	_, err := w.lab.Fault(ctx, lab.KillVM, w.status.Speaker)
+	_, err := w.lab.Fault(ctx, lab.KillQEMU, w.status.Speaker)
 	w.t.Must(err)
 	w.awaitProtected(w.t, w.status.Generation)
 	took := time.Since(began)

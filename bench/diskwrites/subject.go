@@ -162,7 +162,7 @@ func (s *subject) listProcesses(t *rig.TB) (all []process) {
 		if s.system == native && node != lab.NodeA {
 			continue
 		}
-		pid, err := s.lab.VM(node)
+		pid, err := s.lab.FindQEMU(node)
 		t.Must(err)
 		all = append(all, process{"QEMU on " + node, pid, true})
 		if s.status != nil {

@@ -52,7 +52,7 @@ type Options struct {
 
 // Chain is a VM's two QEMUs on the lab's hosts a and b.
 type Chain struct {
-	Primary, Secondary *qmp.VM
+	Primary, Secondary *qmp.QEMU
 	lab                *lab.Lab
 	dir                string
 }
@@ -86,8 +86,8 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	if c.Secondary, err = c.launch(ctx, lab.NodeB, o, secondaryChardevs(), true); err != nil {
 		return c, err
 	}
-	for _, vm := range []*qmp.VM{c.Primary, c.Secondary} {
-		if err := priority.Batch(vm.PID(), true); err != nil {
+	for _, qemu := range []*qmp.QEMU{c.Primary, c.Secondary} {
+		if err := priority.Batch(qemu.PID(), true); err != nil {
 			return c, err
 		}
 	}
@@ -100,8 +100,8 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 // promptHelpers gives the threads that take checkpoints and compare output the priority that they
 // have under colod (docs/decisions/README.md).
 func (c *Chain) promptHelpers() error {
-	for _, vm := range []*qmp.VM{c.Primary, c.Secondary} {
-		heirs, err := priority.Heirs(vm.PID())
+	for _, qemu := range []*qmp.QEMU{c.Primary, c.Secondary} {
+		heirs, err := priority.Heirs(qemu.PID())
 		if err != nil {
 			return err
 		}
@@ -130,9 +130,9 @@ func (c *Chain) makeTap(ctx context.Context, node string) error {
 
 // launch starts one side: the command line that colod uses, with the chain's character devices
 // behind it.
-func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []string, incoming bool) (vm *qmp.VM, err error) {
+func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []string, incoming bool) (qemu *qmp.QEMU, err error) {
 	kernel, initrd, cmdline := c.lab.Boot()
-	cfg := qmp.VMConfig{
+	cfg := qmp.QEMUConfig{
 		Name: "peer", Accel: qmp.TCG, CPU: c.lab.CPU(), Memory: o.Memory, SMP: o.SMP, Kernel: kernel, Initrd: initrd, Append: cmdline,
 		Tap: tap, MAC: lab.GuestMAC, Args: chardevs, Reach: []string{qmp.ReachEverything}, // its COLO uses the network itself
 		RunDir: c.runDir(node), // below the host's directory, where the lab's faults look for its QEMU
@@ -157,14 +157,14 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 		cfg.Env = []string{"LD_PRELOAD=" + s}
 	}
 	err = c.lab.In(node, func() (err error) {
-		vm, err = qmp.Launch(ctx, cfg, incoming)
+		qemu, err = qmp.Launch(ctx, cfg, incoming)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("start QEMU's COLO: node %s: %w", node, err)
 	}
-	_ = priority.Set(vm.PID(), 0) // as colod does with its QEMUs, however the benchmark was started
-	return vm, nil
+	_ = priority.Set(qemu.PID(), 0) // as colod does with its QEMUs, however the benchmark was started
+	return qemu, nil
 }
 
 func primaryChardevs(dir string) []string {
@@ -267,9 +267,9 @@ func (c *Chain) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	var errs []error
-	for _, vm := range []*qmp.VM{c.Primary, c.Secondary} {
-		if vm != nil {
-			errs = append(errs, vm.Kill(ctx), vm.Close())
+	for _, qemu := range []*qmp.QEMU{c.Primary, c.Secondary} {
+		if qemu != nil {
+			errs = append(errs, qemu.Kill(ctx), qemu.Close())
 		}
 	}
 	for _, node := range []string{lab.NodeA, lab.NodeB} {

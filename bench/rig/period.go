@@ -27,7 +27,7 @@ const ClosingCheckpoint = "Each system's rate includes the checkpoint that close
 
 // TakeCheckpoint returns when a checkpoint that began after the call is done, and leaves the
 // primary at the given interval. Setting the interval is the only way to ask QEMU for a checkpoint.
-func TakeCheckpoint(ctx context.Context, primary *qmp.VM, interval time.Duration) error {
+func TakeCheckpoint(ctx context.Context, primary *qmp.QEMU, interval time.Duration) error {
 	events := primary.Subscribe(0)
 	defer events.Close()
 	ask := func() error {

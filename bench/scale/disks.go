@@ -102,7 +102,7 @@ func diskRows() []row {
 		}},
 		{"disk-takeover", disksTable, afterTakeover, limit, func(t *rig.TB, s *subject, add addFunc) {
 			s.measureResync(t, add, func(st *lab.Status) error {
-				_, err := s.lab.Fault(t.Context(), lab.KillVM, st.Speaker)
+				_, err := s.lab.Fault(t.Context(), lab.KillQEMU, st.Speaker)
 				return err
 			})
 		}},

@@ -67,7 +67,7 @@ func listHeadlineBoots() []headlineBoot {
 		}},
 		{losses, []headlineRow{
 			{"protected", "time until protected again after a takeover", unprotectedS,
-				map[system]row{current: lossRow(smallMemory, 0, lab.KillVM), qemu: firstCopyRow()}},
+				map[system]row{current: lossRow(smallMemory, 0, lab.KillQEMU), qemu: firstCopyRow()}},
 			{"host-loss", "longest wait of eight busy connections when a host dies", takeoverWaitMS, share(busyLossRow(), current)},
 		}},
 	}

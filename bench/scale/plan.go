@@ -77,14 +77,14 @@ func plan(quick bool) (all []session) {
 	fourDisks := vm(smallMemory, plain.rows[1])
 	fourDisks.rows[0].name, fourDisks.rows[0].title, fourDisks.lab.MoreDisks = "differing-4-disks", fourDisksTitle, makeDisks(4, largeDisk)
 	single, sudden, synced := vm(gib, singleRows(z)...), vm(gib, suddenRow()), vm(gib, syncedRow(z))
-	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillVM), lossRow(smallMemory, 0, lab.KillNode))
-	large := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillVM))
+	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillQEMU), lossRow(smallMemory, 0, lab.KillNode))
+	large := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillQEMU))
 	addPeerLoss := func(memory, used int64, fault string, rounds int) {
 		s := vm(memory, peerLossRow(memory, used, fault))
 		s.used = used
 		add(s, 1, rounds, qemu)
 	}
-	used := vm(2*gib, lossRow(2*gib, z.usedMemory, lab.KillVM))
+	used := vm(2*gib, lossRow(2*gib, z.usedMemory, lab.KillQEMU))
 
 	add(loads, 1, usualRounds, current, careful, qemu)
 	add(equalLoads, 1, usualRounds, native)
@@ -93,10 +93,10 @@ func plan(quick bool) (all []session) {
 	add(large, 1, usualRounds, current)
 	add(disk, 1, usualRounds, current)
 	add(used, 1, 1, current)
-	addPeerLoss(smallMemory, 0, lab.KillVM, usualRounds)
+	addPeerLoss(smallMemory, 0, lab.KillQEMU, usualRounds)
 	addPeerLoss(smallMemory, 0, lab.KillNode, usualRounds)
-	addPeerLoss(z.largeMemory, 0, lab.KillVM, 1)
-	addPeerLoss(2*gib, z.usedMemory, lab.KillVM, 1)
+	addPeerLoss(z.largeMemory, 0, lab.KillQEMU, 1)
+	addPeerLoss(2*gib, z.usedMemory, lab.KillQEMU, 1)
 	add(answers, 1, usualRounds, current)
 	add(fourDisks, 1, usualRounds, current)
 	add(plain, 1, usualRounds, native, careful)

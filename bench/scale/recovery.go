@@ -69,7 +69,7 @@ func lossRow(memory, used int64, fault string) row {
 		add(longestWaitMS, rig.LongestWait(all))
 		add(unprotectedS, took.Seconds())
 		add(checkpointCount, float64(len(s.pausesSince(t, began))))
-		pid, err := s.lab.VM(st.Standby)
+		pid, err := s.lab.FindQEMU(st.Standby)
 		t.Must(err)
 		add(residentMiB, resident(t, pid))
 	}}

@@ -125,12 +125,12 @@ var recoveryTable = &table{
 		{lossTitle(smallMemory, 0, lab.KillNode), takeoverWaitMS, milliseconds(detection) - 50}, // the last heartbeat may be 50 ms old
 		// A new connection may begin another 50 ms after the loss.
 		{lossTitle(smallMemory, 0, lab.KillNode), newConnectionMS, milliseconds(detection) - 100},
-		{lossTitle(2*gib, fullSizes.usedMemory, lab.KillVM), unprotectedS, 8 * float64(fullSizes.usedMemory) / 1e9},
+		{lossTitle(2*gib, fullSizes.usedMemory, lab.KillQEMU), unprotectedS, 8 * float64(fullSizes.usedMemory) / 1e9},
 	},
 	goals: func(g goalSetter) {
-		small := lossTitle(smallMemory, 0, lab.KillVM)
+		small := lossTitle(smallMemory, 0, lab.KillQEMU)
 		for smp := 1; smp <= 2; smp++ {
-			large := rowTitle(lossTitle(fullSizes.largeMemory, 0, lab.KillVM), smp)
+			large := rowTitle(lossTitle(fullSizes.largeMemory, 0, lab.KillQEMU), smp)
 			g.ratioAtMost(large+": longest wait, of that with "+small, large, longestWaitMS, rowTitle(small, smp), 2)
 			g.atMost(large, residentMiB, 1024)
 			hostLost := rowTitle(lossTitle(smallMemory, 0, lab.KillNode), smp)

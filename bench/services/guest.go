@@ -149,7 +149,7 @@ func (g *guest) findProcessor(t *rig.TB) processor {
 	if g.isProtected() {
 		node = g.awaitProtected(t, 0).Speaker
 	}
-	pid, err := g.VM(node)
+	pid, err := g.FindQEMU(node)
 	t.Must(err)
 	p, err := findBusiestThread(pid)
 	t.Must(err)

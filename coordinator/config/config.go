@@ -212,7 +212,7 @@ type VM struct {
 	// set for the secondary.
 	RunsOn string `yaml:"-"`
 	// Tunnels is set for the secondary of a VM whose network card offers segmentation of tunnels.
-	// See qmp.VMConfig.
+	// See qmp.QEMUConfig.
 	Tunnels bool `yaml:"-"`
 	// Traits are chosen when the VM boots, and its secondaries get the same.
 	Traits hardware.Traits `yaml:"-"`

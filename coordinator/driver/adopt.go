@@ -25,7 +25,7 @@ func isInCheckpoint(st qmp.Status) bool { return st.Status == "colo" || st.Statu
 // checkIntact checks that QEMU does not hold a half-loaded checkpoint. It returns qmp.ErrGuestEnded
 // for a secondary that stays stopped in a checkpoint, unless the earlier run of colod has noted
 // that the load never began. Any other error means that the answer is not known yet.
-func (d *Driver) checkIntact(ctx context.Context, qemu platform.VM) error {
+func (d *Driver) checkIntact(ctx context.Context, qemu platform.QEMU) error {
 	for began := time.Now(); time.Since(began) < adoptedLoad; time.Sleep(adoptedLoad / 100) {
 		// Only a secondary loads checkpoints. IsUnloaded finds the note that the state connection
 		// ended before the last checkpoint had arrived, so QEMU has loaded none of it.
@@ -41,9 +41,9 @@ func (d *Driver) checkIntact(ctx context.Context, qemu platform.VM) error {
 
 // adoptIntactQEMU returns the QEMU that an earlier run of colod has left. If that QEMU may have
 // loaded half of a checkpoint, it is ended before this host can claim the VM, and the error is
-// qmp.ErrNoVM. Its images still have all that the primary has written.
-func (d *Driver) adoptIntactQEMU(ctx context.Context) (platform.VM, error) {
-	qemu, err := d.platform.AdoptVM(ctx, d.dir)
+// qmp.ErrNoQEMU. Its images still have all that the primary has written.
+func (d *Driver) adoptIntactQEMU(ctx context.Context) (platform.QEMU, error) {
+	qemu, err := d.platform.AdoptQEMU(ctx, d.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -61,5 +61,5 @@ func (d *Driver) adoptIntactQEMU(ctx context.Context) (platform.VM, error) {
 	if err := qemu.Remove(); err != nil {
 		d.log.Warn().Err(err).Msg("cannot remove what QEMU left")
 	}
-	return nil, qmp.ErrNoVM
+	return nil, qmp.ErrNoQEMU
 }

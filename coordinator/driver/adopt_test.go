@@ -14,7 +14,7 @@ import (
 // leftQEMU is a QEMU that an earlier colod has left. It stays in the last of its run states; "" is
 // no answer.
 type leftQEMU struct {
-	platform.VM
+	platform.QEMU
 	mode     string
 	states   []string
 	isKilled bool
@@ -37,14 +37,14 @@ func (v *leftQEMU) QueryStatus(context.Context) (st qmp.Status, err error) {
 
 type leftPlatform struct {
 	platform.Platform
-	vm platform.VM
+	qemu platform.QEMU
 }
 
-func (p leftPlatform) AdoptVM(context.Context, string) (platform.VM, error) { return p.vm, nil }
+func (p leftPlatform) AdoptQEMU(context.Context, string) (platform.QEMU, error) { return p.qemu, nil }
 
 func TestHalfLoadedCopyIsNotAdopted(t *testing.T) {
 	for name, c := range map[string]struct {
-		vm              leftQEMU
+		qemu            leftQEMU
 		isNoted, isLost bool
 	}{
 		"its load has failed":      {leftQEMU{mode: "secondary", states: []string{"colo"}}, false, true},
@@ -54,12 +54,12 @@ func TestHalfLoadedCopyIsNotAdopted(t *testing.T) {
 		"a primary that is paused": {leftQEMU{mode: "primary", states: []string{"colo"}}, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			d := &Driver{platform: leftPlatform{vm: &c.vm}, dir: t.TempDir()}
+			d := &Driver{platform: leftPlatform{qemu: &c.qemu}, dir: t.TempDir()}
 			if c.isNoted {
 				statedir.NoteUnloaded(d.dir)
 			}
-			if _, err := d.adoptIntactQEMU(t.Context()); errors.Is(err, qmp.ErrNoVM) != c.isLost || c.vm.isKilled != c.isLost {
-				t.Errorf("%s: %v, killed: %t", name, err, c.vm.isKilled)
+			if _, err := d.adoptIntactQEMU(t.Context()); errors.Is(err, qmp.ErrNoQEMU) != c.isLost || c.qemu.isKilled != c.isLost {
+				t.Errorf("%s: %v, killed: %t", name, err, c.qemu.isKilled)
 			}
 		})
 	}
@@ -67,9 +67,9 @@ func TestHalfLoadedCopyIsNotAdopted(t *testing.T) {
 
 func TestSilentCopyIsCheckedBeforeItTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &Driver{platform: leftPlatform{vm: &leftQEMU{mode: "secondary", states: []string{"", "colo"}}}, dir: t.TempDir()}
-		vm, _ := d.adoptIntactQEMU(t.Context())
-		d.qemu.Store(&qemuHandle{VM: vm})
+		d := &Driver{platform: leftPlatform{qemu: &leftQEMU{mode: "secondary", states: []string{"", "colo"}}}, dir: t.TempDir()}
+		qemu, _ := d.adoptIntactQEMU(t.Context())
+		d.qemu.Store(&qemuHandle{QEMU: qemu})
 		if err := d.freeQEMU(nil, true, func() {}); !errors.Is(err, qmp.ErrGuestEnded) {
 			t.Errorf("the takeover: %v", err)
 		}

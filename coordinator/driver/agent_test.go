@@ -52,10 +52,12 @@ func TestPausedClock(t *testing.T) {
 func TestBrokenDevice(t *testing.T) {
 	p := newTestPair(t)
 	a, _ := p.protected()
-	old := p.VM("b")
+	old := p.QEMU("b")
 	a.await("a look at a sound secondary", func(api.PairStatus) bool { return old.Looks() > 0 })
 	old.Break("agent-bus (virtio-serial)")
-	a.await("another secondary", func(st api.PairStatus) bool { return st.State == "protected" && p.VM("b") != old && p.VM("b").Lives() })
+	a.await("another secondary", func(st api.PairStatus) bool {
+		return st.State == "protected" && p.QEMU("b") != old && p.QEMU("b").Lives()
+	})
 }
 
 // TestShutdownOfWindows: a Windows that ignores its power button is shut down by its agent, long
@@ -65,9 +67,9 @@ func TestShutdownOfWindows(t *testing.T) {
 	p.change = func(c *config.Pair) { c.VM.Agent = "true" }
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	vm := p.VM("a")
-	vm.Lock()
-	guest := &agenttest.Windows{Off: vm.PowerOff}
+	qemu := p.QEMU("a")
+	qemu.Lock()
+	guest := &agenttest.Windows{Off: qemu.PowerOff}
 	port := filepath.Join(platform.VMDir(filepath.Join(p.Dir, "a", "run"), "g"), qmp.FileAgent)
 	if err := os.Symlink(agenttest.Serve(t, guest.Answer), port); err != nil {
 		t.Fatal(err)
@@ -77,7 +79,7 @@ func TestShutdownOfWindows(t *testing.T) {
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStop, Grace: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	a.await("the end of the guest", func(api.PairStatus) bool { return !vm.Lives() })
+	a.await("the end of the guest", func(api.PairStatus) bool { return !qemu.Lives() })
 	t.Logf("shut down after %v", time.Since(began))
 }
 

@@ -34,7 +34,7 @@ func (d *Driver) beforeLoad(ctx context.Context) (func(context.Context) error, e
 // that repairs the device, or has the pair machine replace the secondary.
 func (d *Driver) watchDevices(ctx context.Context, h *qemuHandle) {
 	w := qemucheck.DeviceWatch{
-		VM: h, Resetter: &h.resetter,
+		QEMU: h, Resetter: &h.resetter,
 		// The first copy is complete when this QEMU is not the primary and has resumed once.
 		Copied: func() bool { return !d.speaking.Load() && h.ran.Load() != 0 },
 		Repairing: func(reason string) {
@@ -44,7 +44,7 @@ func (d *Driver) watchDevices(ctx context.Context, h *qemuHandle) {
 			// If the checkpoint fails, the secondary is replaced.
 			_ = d.Ask(ask, pair.Ask{Op: pair.OpCheckpoint})
 		},
-		Broken: func(reason string) { d.post(pair.VMHung{VM: h.id, Reason: reason}) },
+		Broken: func(reason string) { d.post(pair.QEMUHung{QEMU: h.id, Reason: reason}) },
 	}
 	w.Run(ctx)
 }

@@ -52,7 +52,7 @@ func TestSeveralCards(t *testing.T) {
 	if err := a.Reports.Record(t.Context(), "", time.Second, nil); err == nil || !strings.Contains(err.Error(), "name it by its MAC address (52:54:00:12:34:56, 52:54:00:12:34:57)") {
 		t.Errorf("a recording of no card: %v", err)
 	}
-	p.VM("a").Die("killed")
+	p.QEMU("a").Die("killed")
 	b.await("all cards of the guest, alone or protected", func(st api.PairStatus) bool {
 		now := roles(b) // one card changes after the other
 		return st.Role == "speaker" && (now == "solo solo" || now == "primary primary")

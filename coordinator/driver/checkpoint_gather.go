@@ -24,8 +24,8 @@ const (
 	usualMaxPause = 100 * time.Millisecond
 )
 
-// vmWork is what the driver can see of the VM's work at one moment.
-type vmWork struct {
+// qemuWork is what the driver can see of the VM's work at one moment.
+type qemuWork struct {
 	Open      int    // requests of clients that the VM has not answered
 	Written   uint64 // bytes sent to the other host's disks so far
 	IsWriting bool   // one of the VM's disk requests is unanswered
@@ -38,18 +38,18 @@ type vmWork struct {
 // also ends when no client's request is open, or the VM has shown no work for the duration patience.
 type gatherWait struct {
 	until, patience, workedAt time.Duration
-	last                      vmWork
+	last                      qemuWork
 }
 
 // beginGatherWait starts a wait. cost is how long a checkpoint usually takes. The wait leaves room
 // for two checkpoints within maxPause.
-func beginGatherWait(now time.Duration, w vmWork, cost, maxPause time.Duration) *gatherWait {
+func beginGatherWait(now time.Duration, w qemuWork, cost, maxPause time.Duration) *gatherWait {
 	limit := min(mostCheckpoints*cost, cmp.Or(maxPause, usualMaxPause)-2*cost)
 	return &gatherWait{until: now + limit, patience: max(cost/2, leastPatience), workedAt: now, last: w}
 }
 
 // Continues reports whether the checkpoint is to wait further.
-func (g *gatherWait) Continues(now time.Duration, w vmWork) bool {
+func (g *gatherWait) Continues(now time.Duration, w qemuWork) bool {
 	if w != g.last || w.IsWriting {
 		g.last, g.workedAt = w, now
 	}

@@ -134,21 +134,21 @@ func TestLeadHoldsTheDisks(t *testing.T) {
 	}
 }
 
-// loadingVM is a QEMU that answers with one run state after the other, and notes those that were
+// loadingQEMU is a QEMU that answers with one run state after the other, and notes those that were
 // left at the takeover.
-type loadingVM struct {
-	platform.VM
+type loadingQEMU struct {
+	platform.QEMU
 	states []string
 	left   []string
 }
 
-func (v *loadingVM) QueryStatus(context.Context) (qmp.Status, error) {
+func (v *loadingQEMU) QueryStatus(context.Context) (qmp.Status, error) {
 	st := qmp.Status{Status: v.states[0]}
 	v.states = v.states[1:]
 	return st, nil
 }
 
-func (v *loadingVM) LostHeartbeat(context.Context) (time.Time, error) {
+func (v *loadingQEMU) LostHeartbeat(context.Context) (time.Time, error) {
 	v.left = slices.Clone(v.states)
 	return time.Time{}, qmp.ErrNoReply
 }
@@ -172,12 +172,12 @@ func TestTakeoverWaitsForTheLoad(t *testing.T) {
 		made, err := session.New("s", "a")
 		must.OK(t, err)
 		made.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: c.phase}})
-		d, s, vm := &Driver{}, protect(made), &loadingVM{states: c.states}
-		d.qemu.Store(&qemuHandle{VM: vm})
+		d, s, qemu := &Driver{}, protect(made), &loadingQEMU{states: c.states}
+		d.qemu.Store(&qemuHandle{QEMU: qemu})
 		d.qemu.Load().hasLeftCOLO.Store(c.hasLeft)
 		for range 2 { // the pair machine tries again, when the first takeover may have stopped the VM
-			if err := d.freeQEMU(s, true, func() {}); !errors.Is(err, c.want) || len(vm.left) > 0 {
-				t.Errorf("%s: %v, and COLO was left before %v", name, err, vm.left)
+			if err := d.freeQEMU(s, true, func() {}); !errors.Is(err, c.want) || len(qemu.left) > 0 {
+				t.Errorf("%s: %v, and COLO was left before %v", name, err, qemu.left)
 			}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 type gathering struct {
 	wait    *gatherWait // nil if there is no wait; any checkpoint ends it
 	reason  string      // why the first output that waits needs a checkpoint
-	written uint64      // vmWork.Written at the end of the last checkpoint
+	written uint64      // qemuWork.Written at the end of the last checkpoint
 }
 
 // requestCover asks for a checkpoint that covers waiting output, so that the output can be
@@ -70,8 +70,8 @@ func (d *Driver) requestCheckpoint(reason string) {
 	d.step(pair.Diverged{Reason: reason})
 }
 
-func (d *Driver) measureWork(s *protection) vmWork {
-	w := vmWork{IsWriting: s.disks.Unanswered() != 0, IsSettingClock: d.clock.IsCorrecting()}
+func (d *Driver) measureWork(s *protection) qemuWork {
+	w := qemuWork{IsWriting: s.disks.Unanswered() != 0, IsSettingClock: d.clock.IsCorrecting()}
 	if stream := s.disks.Stream(); stream != nil {
 		w.Written = stream.Stats().Out
 	}

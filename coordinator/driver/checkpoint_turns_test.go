@@ -16,22 +16,22 @@ import (
 	"colod/internal/test/must"
 )
 
-// triggeredVM counts the triggers of checkpoints, which never end.
-type triggeredVM struct {
-	platform.VM
+// triggeredQEMU counts the triggers of checkpoints, which never end.
+type triggeredQEMU struct {
+	platform.QEMU
 	primed   bool
 	refusal  error
 	triggers atomic.Int32
 }
 
-func (v *triggeredVM) FireCheckpoint(done func(error)) bool {
+func (v *triggeredQEMU) FireCheckpoint(done func(error)) bool {
 	if v.primed {
 		done(v.TriggerCheckpoint(context.Background()))
 	}
 	return v.primed
 }
 
-func (v *triggeredVM) TriggerCheckpoint(context.Context) error {
+func (v *triggeredQEMU) TriggerCheckpoint(context.Context) error {
 	v.triggers.Add(1)
 	return v.refusal
 }
@@ -39,14 +39,14 @@ func (v *triggeredVM) TriggerCheckpoint(context.Context) error {
 // TestTurnAwaitsCheckpoint: a turn waits for the checkpoint under way, however long that takes, and
 // the trigger can be repeated meanwhile.
 func TestTurnAwaitsCheckpoint(t *testing.T) {
-	for name, end := range map[string]func(d *Driver, vm *triggeredVM, endSession func()){
-		"the guest resumes": func(d *Driver, _ *triggeredVM, _ func()) {
+	for name, end := range map[string]func(d *Driver, qemu *triggeredQEMU, endSession func()){
+		"the guest resumes": func(d *Driver, _ *triggeredQEMU, _ func()) {
 			d.barrier.open()
 			d.trigger(pair.Trigger{N: 2}) // must not overtake the turn
 		},
-		"the session ends": func(_ *Driver, _ *triggeredVM, endSession func()) { endSession() },
-		"QEMU refuses the trigger": func(d *Driver, vm *triggeredVM, _ func()) {
-			vm.refusal = errors.New("no")
+		"the session ends": func(_ *Driver, _ *triggeredQEMU, endSession func()) { endSession() },
+		"QEMU refuses the trigger": func(d *Driver, qemu *triggeredQEMU, _ func()) {
+			qemu.refusal = errors.New("no")
 			d.trigger(pair.Trigger{N: 1})
 		},
 	} {
@@ -55,12 +55,12 @@ func TestTurnAwaitsCheckpoint(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					ctx, endSession := context.WithCancel(t.Context())
 					defer endSession()
-					vm := &triggeredVM{primed: primed}
+					qemu := &triggeredQEMU{primed: primed}
 					d := &Driver{loop: newLoop(), cfg: &config.Pair{}}
 					d.workers.qemu = newWorker()
 					defer d.workers.qemu.close()
 					d.Sessions.present = &protection{Session: &session.Session{Ctx: ctx}}
-					d.qemu.Store(&qemuHandle{VM: vm})
+					d.qemu.Store(&qemuHandle{QEMU: qemu})
 
 					d.trigger(pair.Trigger{N: 1})
 					var turns atomic.Int32
@@ -69,10 +69,10 @@ func TestTurnAwaitsCheckpoint(t *testing.T) {
 					time.Sleep(time.Minute)
 					d.trigger(pair.Trigger{N: 1})
 					synctest.Wait()
-					if turns.Load() != 0 || len(result) != 0 || vm.triggers.Load() != 2 {
-						t.Fatalf("in the checkpoint: %d turns, %d results, %d triggers", turns.Load(), len(result), vm.triggers.Load())
+					if turns.Load() != 0 || len(result) != 0 || qemu.triggers.Load() != 2 {
+						t.Fatalf("in the checkpoint: %d turns, %d results, %d triggers", turns.Load(), len(result), qemu.triggers.Load())
 					}
-					end(d, vm, endSession)
+					end(d, qemu, endSession)
 					synctest.Wait()
 					if turns.Load() != 1 {
 						t.Fatalf("after the checkpoint: %d turns", turns.Load())
@@ -101,7 +101,7 @@ func TestNoTurnInCheckpoint(t *testing.T) {
 	overlaps := 0
 	for !over.Load() {
 		must.OK(t, a.giveTurn(0, func(turn platform.Turn) {
-			events, stop := turn.VM.Events()
+			events, stop := turn.QEMU.Events()
 			defer stop()
 			select {
 			case <-events:

@@ -19,7 +19,7 @@ func TestCloseDuringTakeover(t *testing.T) {
 	d.broken = true
 	d.workers.qemu.close() // as the driver's close does while its loop still runs
 	d.loop.call(func() {
-		d.act(pair.FreeVM{Op: 1000})
+		d.act(pair.FreeQEMU{Op: 1000})
 		d.act(pair.Speak{Op: 1001, How: pair.TakeOver})
 	})
 	for begun := false; !begun; time.Sleep(time.Millisecond) {

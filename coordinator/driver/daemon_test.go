@@ -53,7 +53,7 @@ func TestStartWaitsForTheSettings(t *testing.T) {
 	p.unknownSettings.Store(new(why))
 	a := p.start("a")
 	a.await("the reason for the wait", func(st api.PairStatus) bool { return strings.Contains(st.Reason, why) })
-	if p.VM("a") != nil {
+	if p.QEMU("a") != nil {
 		t.Error("the VM was started without its settings")
 	}
 	p.unknownSettings.Store(nil)
@@ -67,7 +67,7 @@ func TestWhatASecondaryIsGiven(t *testing.T) {
 	p := newTestPair(t)
 	p.change = func(c *config.Pair) { c.Checkpoint.MaxPause = config.Duration(maxPause) }
 	a, b := p.protected()
-	primary, secondary := p.VM("a"), p.VM("b")
+	primary, secondary := p.QEMU("a"), p.QEMU("b")
 	if a.bulk.Load() == 0 || primary.MaxPause() != maxPause {
 		t.Errorf("the copy has %d bulk connections, and may pause the VM for %s", a.bulk.Load(), primary.MaxPause())
 	}

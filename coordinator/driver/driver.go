@@ -227,7 +227,7 @@ func New(o Options) (*Driver, error) {
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))
 	d.workers = newWorkers()
-	d.clients = cards.Watch{Cards: d.cards, HasVM: func() bool { return d.VM() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
+	d.clients = cards.Watch{Cards: d.cards, HasQEMU: func() bool { return d.QEMU() != nil }, Alone: d.workers.qemu.do, Tell: func(now pair.Network) { d.post(now) }, Log: d.log}
 	d.clients.Check = func(card int) error { return d.checkMTU(card) }
 	d.cadence = cadence.New(cfg, d.data)
 	d.stats.IsRelaxed = d.cadence.Relaxed.Load
@@ -328,11 +328,11 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Swap:
 		d.swapRecord(a)
 
-	case pair.FindVM:
+	case pair.FindQEMU:
 		d.workers.qemu.do(func() { d.findQEMU(a) })
-	case pair.LaunchVM:
+	case pair.LaunchQEMU:
 		d.launch(a)
-	case pair.EndVM:
+	case pair.EndQEMU:
 		d.workers.qemu.do(func() { d.endQEMU(a) })
 	case pair.PowerDown:
 		d.workers.qemu.do(d.powerDown)
@@ -347,7 +347,7 @@ func (d *Driver) act(a pair.Action) {
 		})
 	case pair.ResetVM:
 		d.workers.qemu.do(func() {
-			d.post(pair.VMReset{Op: a.Op, Err: d.qemu.Load().runCommand(d.ctx, "reset the VM", platform.VM.SystemReset)})
+			d.post(pair.VMReset{Op: a.Op, Err: d.qemu.Load().runCommand(d.ctx, "reset the VM", platform.QEMU.SystemReset)})
 		})
 	case pair.KeepCrash:
 		d.workers.qemu.do(func() {
@@ -371,14 +371,14 @@ func (d *Driver) act(a pair.Action) {
 		d.wisher.follow(a.View)
 	case pair.Inherit:
 		d.notes.Inherit(a)
-	case pair.CheckVM:
+	case pair.CheckQEMU:
 		look := func() { d.post(d.qemu.Load().check(a)) }
 		if a.Now {
 			d.watchers.Go(look)
 		} else {
 			d.workers.qemu.do(look)
 		}
-	case pair.FreeVM:
+	case pair.FreeQEMU:
 		d.free(a)
 	case pair.CutSession:
 		d.Sessions.cut(a.Session)
@@ -492,7 +492,7 @@ func (d *Driver) moved(a pair.Moved) {
 	if !d.history.HasLastState() {
 		d.disks.Moved(d.loop.machine, a.To)
 	}
-	if a.To == pair.Stopped && !d.loop.machine.HasVM() {
+	if a.To == pair.Stopped && !d.loop.machine.HasQEMU() {
 		d.workers.qemu.do(d.clearDeadQEMU)
 	}
 	d.reserved.moved(a)

@@ -17,7 +17,7 @@ const noCopy = "the VM runs " + pair.NoKVM + ", and QEMU makes damaged copies of
 
 // explainNoCopy returns why QEMU must not copy this VM, or "" if it may. The lab can protect VMs
 // without KVM, because it preloads a library that repairs QEMU.
-func explainNoCopy(qemu platform.VM, p *config.Pair) string {
+func explainNoCopy(qemu platform.QEMU, p *config.Pair) string {
 	if qemu.Accel() != "tcg" || isShimPreloaded(p.VM.Env["LD_PRELOAD"]) {
 		return ""
 	}

@@ -15,7 +15,7 @@ func TestNoCopyWithoutKVM(t *testing.T) {
 	p.start("a").awaitState("solo", "speaker")
 	p.start("b")
 	p.sides["a"].await("the reason", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "runs without KVM") })
-	if p.VM("b") != nil {
+	if p.QEMU("b") != nil {
 		t.Error("a copy was begun")
 	}
 

@@ -14,13 +14,13 @@ func hasFallback(all []fallback.Fallback, k *fallback.Kind) bool {
 	return slices.ContainsFunc(all, func(f fallback.Fallback) bool { return f.Name == k.Name })
 }
 
-// TestFallbacksFollowVMAndSession: the status shows each fallback for as long as its QEMU or its
+// TestFallbacksFollowQEMUAndSession: the status shows each fallback for as long as its QEMU or its
 // session exists. The memory of a fake QEMU cannot be read.
-func TestFallbacksFollowVMAndSession(t *testing.T) {
+func TestFallbacksFollowQEMUAndSession(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	p.VM("a").SetProcessor(qmp.Processor{Accel: "tcg", Counter: true})
+	p.QEMU("a").SetProcessor(qmp.Processor{Accel: "tcg", Counter: true})
 	a = a.restart()
 	if got := a.awaitState("solo", "speaker").Fallbacks; !hasFallback(got, fallback.LateTimers) || hasFallback(got, fallback.PrimaryMemory) {
 		t.Errorf("unprotected: %v", got)

@@ -14,7 +14,7 @@ func TestBackupBeforeCrash(t *testing.T) {
 	a, _ := rollable(t)
 	kept := filepath.Join(a.disks.Layout().Dir, "disk0-kept.qcow2")
 	a.end(t)
-	a.pair.Hosts.VM(a.dir).Die("the host has lost power")
+	a.pair.Hosts.QEMU(a.dir).Die("the host has lost power")
 	if err := os.WriteFile(kept, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

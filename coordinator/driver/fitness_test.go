@@ -67,7 +67,7 @@ func TestOtherVendorIsRefused(t *testing.T) {
 
 func TestSecondaryNeedsThePrimarysMTU(t *testing.T) {
 	d, s := &Driver{cfg: &config.Pair{Network: config.Network{MTU: 1500}}}, &protection{}
-	d.qemu.Store(&qemuHandle{VM: new(platformtest.VM)})
+	d.qemu.Store(&qemuHandle{QEMU: new(platformtest.QEMU)})
 	d.Sessions.shared.Store(s)
 	for need, fits := range map[int]bool{1400: true, 1500: true, 1501: false} {
 		s.asked.MTUs = []int{need}

@@ -23,7 +23,7 @@ func restartForID(t *testing.T, on *testSide) string {
 	must.OK(t, on.Ask(t.Context(), pair.Ask{Op: pair.OpStop}))
 	on.await("the end of the VM", func(api.PairStatus) bool { return on.LastRecord().Ended })
 	must.OK(t, on.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
-	return on.VM().Traits().GenerationID
+	return on.QEMU().Traits().GenerationID
 }
 
 func TestRollbackRenewsTheGenerationID(t *testing.T) {
@@ -36,7 +36,7 @@ func TestRollbackRenewsTheGenerationID(t *testing.T) {
 	for range 2 {
 		_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
 		must.OK(t, err)
-		id := a.VM().Traits().GenerationID
+		id := a.QEMU().Traits().GenerationID
 		if seen[id] {
 			t.Fatalf("after a rollback the ID is %q again", id)
 		}
@@ -59,7 +59,7 @@ func TestGenerationIDFollowsTheVM(t *testing.T) {
 	id := restartForID(t, a)
 	a.awaitState("protected", "speaker")
 	b.awaitState("protected", "secondary")
-	if got := b.VM().Traits().GenerationID; got != id || id == configuredID {
+	if got := b.QEMU().Traits().GenerationID; got != id || id == configuredID {
 		t.Fatalf("the primary has the ID %q, and the secondary %q", id, got)
 	}
 	if got := restartForID(t, b); got != id {

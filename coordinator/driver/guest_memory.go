@@ -49,7 +49,7 @@ func (d *Driver) watchChanges(s *protection, ram *qmp.RAM) {
 // openPrimaryMemory starts the sampler, and returns the primary's memory for the session's relay.
 // It returns nil if QEMU does not report where the memory is. Digests need only the memory's name,
 // so the memory is returned even if colod cannot read it.
-func (d *Driver) openPrimaryMemory(ctx context.Context, qemu platform.VM, s *protection) relay.Memory {
+func (d *Driver) openPrimaryMemory(ctx context.Context, qemu platform.QEMU, s *protection) relay.Memory {
 	ram, err := qemu.RAM(ctx)
 	if err != nil {
 		fallback.PrimaryMemory.Report(s.Ctx, err.Error())
@@ -107,7 +107,7 @@ func (m *primaryMemory) ObserveRound(offered, found int) {
 
 // openCopyMemory lets the session's relay use the memory of a new secondary, and keeps its
 // checkpoint cache quick to free. Without that, protection works but is slower.
-func (d *Driver) openCopyMemory(ctx context.Context, qemu platform.VM, s *protection) {
+func (d *Driver) openCopyMemory(ctx context.Context, qemu platform.QEMU, s *protection) {
 	ram, err := qemu.RAM(ctx)
 	if err != nil {
 		fallback.SecondaryMemory.Report(s.Ctx, err.Error())

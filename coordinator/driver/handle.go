@@ -29,7 +29,7 @@ import (
 // qemuHandle is the QEMU that the driver has, together with the state of the goroutine that watches
 // it (the watcher).
 type qemuHandle struct {
-	platform.VM
+	platform.QEMU
 	id uint64 // the pair machine's number for this QEMU
 	// quit is closed to end the watcher, which then closes done.
 	quit chan struct{}
@@ -212,22 +212,22 @@ func (h *qemuHandle) awaitShutdownEvent(events <-chan qmp.Event, on func(qmp.Eve
 }
 
 // check asks QEMU for its run state. h may be nil.
-func (h *qemuHandle) check(a pair.CheckVM) pair.VMChecked {
+func (h *qemuHandle) check(a pair.CheckQEMU) pair.QEMUChecked {
 	switch {
 	case h == nil:
-		return pair.VMChecked{Op: a.Op, Err: "there is none"}
+		return pair.QEMUChecked{Op: a.Op, Err: "there is none"}
 	// With a.Now, the check must not wait for other commands.
 	case a.Now && h.Unanswered() > 0:
-		return pair.VMChecked{Op: a.Op, Err: "the monitor has not answered an earlier command yet"}
+		return pair.QEMUChecked{Op: a.Op, Err: "the monitor has not answered an earlier command yet"}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), platform.CheckTimeout)
 	defer cancel()
 	st, err := h.QueryStatus(ctx)
-	return pair.VMChecked{Op: a.Op, State: st.Status, Err: pair.Why(err)}
+	return pair.QEMUChecked{Op: a.Op, State: st.Status, Err: pair.Why(err)}
 }
 
 // runCommand runs one command on QEMU. It returns why the command has failed, or "". h may be nil.
-func (h *qemuHandle) runCommand(ctx context.Context, what string, fn func(platform.VM, context.Context) error) string {
+func (h *qemuHandle) runCommand(ctx context.Context, what string, fn func(platform.QEMU, context.Context) error) string {
 	if h == nil {
 		return what + ": there is no QEMU"
 	}

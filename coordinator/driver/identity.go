@@ -163,7 +163,7 @@ func (d *Driver) explainOneCopy() string {
 	for _, name := range m.Peers() {
 		switch s := m.PeerStatus(name); {
 		// A listed host has sent no status, or a host still has a QEMU.
-		case s == nil && slices.Contains(d.Config().Peers(d.node), name), s != nil && s.HasVM:
+		case s == nil && slices.Contains(d.Config().Peers(d.node), name), s != nil && s.HasQEMU:
 			return "" // which disks that host has is not known
 		// That host reports nothing against its images.
 		case s != nil && s.Images == "":

@@ -21,7 +21,7 @@ type loop struct {
 	machine *pair.Machine
 	start   time.Time // the zero of the pair machine's clock
 	since   time.Time // when the VM entered its present state
-	freed   *freeing  // the newest attempt to make QEMU leave COLO (pair.FreeVM)
+	freed   *freeing  // the newest attempt to make QEMU leave COLO (pair.FreeQEMU)
 
 	exited chan struct{} // closed when the pair machine has finished its work after pair.Quit
 	stop   chan struct{} // closed to end the loop

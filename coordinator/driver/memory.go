@@ -49,7 +49,7 @@ func (d *Driver) describeForSnapshot() (json.RawMessage, error) {
 	if h == nil {
 		return nil, errors.New("the VM does not run here")
 	}
-	if why := explainNoCopy(h.VM, d.cfg); why != "" {
+	if why := explainNoCopy(h.QEMU, d.cfg); why != "" {
 		return nil, errors.New(why)
 	}
 	s := savedGuest{Guest: d.sizes.Fingerprint(), Needs: needs(d.Config(), d.domain, h, h.size())}

@@ -73,7 +73,7 @@ func TestMemoryOfSecondary(t *testing.T) {
 	if left := Unreserved(free, []*Driver{b.Driver}); left >= free || left < free-need {
 		t.Errorf("%d bytes are kept for a secondary that needs %d and has a part of them", free-left, need)
 	}
-	p.VM("a").Die("killed")
+	p.QEMU("a").Die("killed")
 	b.await("the takeover", func(st api.PairStatus) bool { return st.Role == "speaker" })
 	if left := Unreserved(free, []*Driver{b.Driver}); left != free {
 		t.Errorf("%d bytes are kept for a guest that has taken over", free-left)

@@ -31,14 +31,14 @@ func TestArbiterRestored(t *testing.T) {
 	}
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	vm, newest := p.Hosts.VM(a.dir), a.LastRecord()
+	qemu, newest := p.Hosts.QEMU(a.dir), a.LastRecord()
 	a.end(t)
 	if err := os.WriteFile(filepath.Join(dir, "g.record"), backup, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	a = a.restart()
 	a.awaitState("solo", "speaker")
-	if p.Hosts.VM(a.dir) != vm {
+	if p.Hosts.QEMU(a.dir) != qemu {
 		t.Error("the guest was started again")
 	}
 	if r := a.LastRecord(); r.Speaker != "a" || r.Generation <= newest.Generation {

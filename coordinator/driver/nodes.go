@@ -44,7 +44,7 @@ const factsWait = 5 * time.Second
 func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	h := d.qemu.Load()
 	if h != nil {
-		if why := explainNoCopy(h.VM, d.cfg); why != "" {
+		if why := explainNoCopy(h.QEMU, d.cfg); why != "" {
 			d.post(pair.Chosen{Op: a.Op, Err: why})
 			return
 		}

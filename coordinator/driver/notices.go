@@ -62,7 +62,7 @@ func (d *Driver) judgeVersions(ev pair.Event) {
 		}
 	case pair.Received:
 		switch msg := ev.Msg.(type) {
-		case pair.PeerVMDied:
+		case pair.PeerQEMUDied:
 			session, cause = msg.Session, msg.Reason
 			d.versions.ExplainFailure(ev.From, session, cause)
 		case pair.COLOBroken:

@@ -22,20 +22,20 @@ type futurePlatform struct {
 	launches *atomic.Int32
 }
 
-func (p futurePlatform) LaunchVM(ctx context.Context, cfg *config.Pair, dir string, incoming bool) (platform.VM, error) {
+func (p futurePlatform) LaunchQEMU(ctx context.Context, cfg *config.Pair, dir string, incoming bool) (platform.QEMU, error) {
 	p.launches.Add(1)
-	vm, err := p.Platform.LaunchVM(ctx, cfg, dir, incoming)
+	qemu, err := p.Platform.LaunchQEMU(ctx, cfg, dir, incoming)
 	if err != nil {
 		return nil, err
 	}
-	return futureVM{vm.(*platformtest.VM)}, nil
+	return futureQEMU{qemu.(*platformtest.QEMU)}, nil
 }
 
-type futureVM struct{ *platformtest.VM }
+type futureQEMU struct{ *platformtest.QEMU }
 
-func (futureVM) Version() qmp.Version { return qmp.Version{Major: 99} }
+func (futureQEMU) Version() qmp.Version { return qmp.Version{Major: 99} }
 
-func (v futureVM) PrepareSecondary(_ context.Context, sock string) error {
+func (v futureQEMU) PrepareSecondary(_ context.Context, sock string) error {
 	l, err := net.Listen("unix", sock)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func TestVersionsThatCannotPair(t *testing.T) {
 func TestRebootResetsTheSecondary(t *testing.T) {
 	p := newTestPair(t)
 	a, b := p.protected()
-	events, stop := p.VM("b").Events()
+	events, stop := p.QEMU("b").Events()
 	defer stop()
 	beforeLoad, err := b.beforeLoad(t.Context())
 	must.OK(t, err)

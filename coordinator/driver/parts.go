@@ -36,16 +36,16 @@ func (d *Driver) openParts(o Options) pair.Start {
 	})
 	d.Custody = custody.New(custody.Options{
 		Pair: d.cfg, Node: d.node, Dir: d.state, StateDir: d.stateDir, VMDir: d.dir, Host: d.platform, Cards: d.cards, Log: d.log,
-		VM: d.VM, Size: d.sizes.Next, Disks: d.disks.Layout, Record: d.LastRecord, Primary: d.speaking.Load, Ask: d.Ask,
+		QEMU: d.QEMU, Size: d.sizes.Next, Disks: d.disks.Layout, Record: d.LastRecord, Primary: d.speaking.Load, Ask: d.Ask,
 	})
-	attachable := func() console.VM {
+	attachable := func() console.QEMU {
 		if h := d.qemu.Load(); h != nil {
 			return h
 		}
 		return nil
 	}
 	d.Console = console.New(console.Options{
-		Pair: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, VM: attachable, Primary: func() bool { return d.Role() == pair.Speaker },
+		Pair: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, QEMU: attachable, Primary: func() bool { return d.Role() == pair.Speaker },
 		Input: func() { d.post(pair.Diverged{Reason: "console input"}) },
 	})
 	d.supervisor = o.Supervision

@@ -42,7 +42,7 @@ func TestPause(t *testing.T) {
 
 // asked is a QEMU that was asked for a checkpoint and has not paused yet.
 type asked struct {
-	platform.VM
+	platform.QEMU
 	refuse func(error)
 }
 
@@ -54,8 +54,8 @@ func (a *asked) FireCheckpoint(done func(error)) bool {
 // TestKeysWaitFromTheRequest: QEMU drops keys before it tells that the VM is paused. So they wait
 // from the request for a checkpoint on, unless QEMU refuses it.
 func TestKeysWaitFromTheRequest(t *testing.T) {
-	vm := &asked{}
-	h := &qemuHandle{VM: vm}
+	qemu := &asked{}
+	h := &qemuHandle{QEMU: qemu}
 	d := &Driver{loop: newLoop()}
 	d.workers.qemu = newWorker()
 	defer d.workers.qemu.close()
@@ -65,7 +65,7 @@ func TestKeysWaitFromTheRequest(t *testing.T) {
 	if h.paused.over == nil {
 		t.Error("a key would come to QEMU, which drops it")
 	}
-	vm.refuse(errors.New("no"))
+	qemu.refuse(errors.New("no"))
 	if h.paused.over != nil {
 		t.Error("keys wait for a checkpoint that was refused")
 	}

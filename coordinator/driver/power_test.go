@@ -18,7 +18,7 @@ func TestTakeoverWaitsForDisks(t *testing.T) {
 	release, spoken := make(chan struct{}), make(chan struct{})
 	d.workers.qemu.do(func() { <-release })
 	d.loop.call(func() {
-		d.act(pair.FreeVM{Op: 1000})
+		d.act(pair.FreeQEMU{Op: 1000})
 		d.act(pair.Speak{Op: 1001, How: pair.TakeOver})
 	})
 	d.workers.path.do(func() { close(spoken) })

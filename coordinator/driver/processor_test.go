@@ -13,12 +13,12 @@ func TestCopyOfProcessor(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	p.VM("a").SetProcessor(qmp.Processor{Accel: "tcg", CPU: old, Counter: true})
+	p.QEMU("a").SetProcessor(qmp.Processor{Accel: "tcg", CPU: old, Counter: true})
 	if st := a.restart().awaitState("solo", "speaker"); st.VM == nil || !st.VM.LateTimers {
 		t.Errorf("the status does not say that timers may be late: %+v", st.VM)
 	}
 	p.start("b").awaitState("protected", "secondary")
-	if got, _ := p.VM("b").Processor(t.Context()); got.CPU != old {
+	if got, _ := p.QEMU("b").Processor(t.Context()); got.CPU != old {
 		t.Errorf("the copy has %q, want %q", got.CPU, old)
 	}
 }

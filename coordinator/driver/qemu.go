@@ -54,13 +54,13 @@ import (
 //   - The arming checkpoint is the first one after the copy.
 
 // turn returns the right to work on QEMU. Only QEMU's worker may call it.
-func (d *Driver) turn() platform.Turn { return platform.Turn{VM: d.qemu.Load().running()} }
+func (d *Driver) turn() platform.Turn { return platform.Turn{QEMU: d.qemu.Load().running()} }
 
 // take makes a QEMU the driver's, and starts to watch it. id is the pair machine's number for it.
 // want is the VM's size, in case QEMU does not report it.
-func (d *Driver) take(qemu platform.VM, id uint64, want machine.Size) *qemuHandle {
-	h := &qemuHandle{VM: qemu, id: id, quit: make(chan struct{}), done: make(chan struct{})}
-	h.run = &platform.Running{VM: qemu, ID: id, Quit: h.quit, Aside: h.aside.begin}
+func (d *Driver) take(qemu platform.QEMU, id uint64, want machine.Size) *qemuHandle {
+	h := &qemuHandle{QEMU: qemu, id: id, quit: make(chan struct{}), done: make(chan struct{})}
+	h.run = &platform.Running{QEMU: qemu, ID: id, Quit: h.quit, Aside: h.aside.begin}
 	ctx, cancel := context.WithTimeout(context.Background(), machineTimeout)
 	defer cancel()
 	size := readSize(ctx, qemu, want, d.log)
@@ -89,7 +89,7 @@ func (d *Driver) take(qemu platform.VM, id uint64, want machine.Size) *qemuHandl
 		defer endFallbacks()
 		defer stop()
 		h.watch(events, func(e qmp.Event) bool { return d.onQEMUEvent(h, e) }, func() {
-			d.post(pair.VMDied{VM: h.id, Reason: h.DeathReport()})
+			d.post(pair.QEMUDied{QEMU: h.id, Reason: h.DeathReport()})
 			h.afterLastWrite(d.disks.Left)
 		})
 	})
@@ -100,10 +100,10 @@ func (d *Driver) take(qemu platform.VM, id uint64, want machine.Size) *qemuHandl
 func (d *Driver) superviseQEMU(h *qemuHandle) (end func()) {
 	ctx, cancel := context.WithCancel(d.ctx)
 	d.watchers.Go(func() { d.watchDevices(ctx, h) })
-	installed := qemucheck.UpgradeWatch{VM: h, Machine: h.machine, Binary: d.cfg.VM.QEMU, Facts: d.platform.Facts}
+	installed := qemucheck.UpgradeWatch{QEMU: h, Machine: h.machine, Binary: d.cfg.VM.QEMU, Facts: d.platform.Facts}
 	d.watchers.Go(func() { installed.Run(ctx) })
-	unwatch := d.supervision.WatchVM(h, func() (bool, supervise.Awaits) { return d.readWaits(h) },
-		func(reason string) { d.post(pair.VMHung{VM: h.id, Reason: reason, Slow: true}) })
+	unwatch := d.supervision.WatchQEMU(h, func() (bool, supervise.Awaits) { return d.readWaits(h) },
+		func(reason string) { d.post(pair.QEMUHung{QEMU: h.id, Reason: reason, Slow: true}) })
 	return func() { cancel(); unwatch() }
 }
 
@@ -124,7 +124,7 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 		if h.aside.stopped() {
 			return false
 		}
-		d.post(pair.VMStopped{VM: h.id, At: e.Time})
+		d.post(pair.VMStopped{QEMU: h.id, At: e.Time})
 	case qmp.EventResume:
 		d.stats.Resumed(e.Time)
 		if pausedFor := e.Time.Sub(h.stopped); !h.stopped.IsZero() && pausedFor > 0 {
@@ -141,20 +141,20 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 		if !h.aside.resumed() {
 			// Other work on QEMU may continue once the secondary has loaded the checkpoint.
 			d.Sessions.shared.Load().findLead().After(runahead.Loaded, func(error) { d.barrier.open() })
-			d.post(pair.VMResumed{VM: h.id, At: e.Time})
+			d.post(pair.VMResumed{QEMU: h.id, At: e.Time})
 		}
 		h.ran.Store(e.Time.UnixNano())
 		d.disks.Resumed()
 	case qmp.EventReconnected:
 		d.log.Warn().RawJSON("reason", e.Data).Msg("the connection to QEMU was lost and is restored; the VM was not touched")
 	case qmp.EventSuspend:
-		d.post(pair.VMSuspended{VM: h.id})
+		d.post(pair.VMSuspended{QEMU: h.id})
 	case qmp.EventWakeup:
-		d.post(pair.VMWoken{VM: h.id})
+		d.post(pair.VMWoken{QEMU: h.id})
 	case qmp.EventColoExit:
 		_, reason := e.ColoExit()
 		h.hasLeftCOLO.Store(true)
-		d.post(pair.COLOExit{VM: h.id, Reason: reason})
+		d.post(pair.COLOExit{QEMU: h.id, Reason: reason})
 		markExpendable(d.ctx, h, false) // maintenance may hold the takeover back
 	case qmp.EventReset:
 		// colod has asked for this reset itself, to repair a secondary's devices.
@@ -172,11 +172,11 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 			d.clock.Forget()
 			d.clock.Loss.Set(0) // the VM boots, and reads the host's clock
 			d.Crashes.Over()
-			d.post(pair.GuestReset{VM: h.id, Reason: reason})
+			d.post(pair.GuestReset{QEMU: h.id, Reason: reason})
 		}
 	case qmp.EventMigration:
 		if status := e.MigrationStatus(); h.isForeignMigration(status) {
-			d.post(pair.VMMigration{VM: h.id, Status: status})
+			d.post(pair.QEMUMigration{QEMU: h.id, Status: status})
 		}
 	case qmp.EventWatchdog:
 		if !d.cfg.VM.RebootCrashed() { // otherwise the pair machine handles the crash
@@ -190,7 +190,7 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 	case qmp.EventShutdown:
 		reason, ok := readShutdown(e)
 		d.disks.Quitting()
-		d.post(pair.VMShutdown{VM: h.id, Planned: ok, Reason: reason, Stays: h.Stays()})
+		d.post(pair.VMShutdown{QEMU: h.id, Planned: ok, Reason: reason, Stays: h.Stays()})
 		return true
 	default:
 		d.disks.Event(h.run, e)
@@ -203,27 +203,27 @@ func (d *Driver) onQEMUEvent(h *qemuHandle, e qmp.Event) bool {
 func (d *Driver) guestCrashed(h *qemuHandle, kind pair.CrashKind) {
 	h.hasCrashed.Store(true)
 	d.Crashes.Reported()
-	d.post(pair.GuestCrashed{VM: h.id, Kind: kind})
+	d.post(pair.GuestCrashed{QEMU: h.id, Kind: kind})
 }
 
 // findQEMU looks for a QEMU that an earlier run of colod has left, adopts it, and posts
-// pair.VMFound.
-func (d *Driver) findQEMU(a pair.FindVM) {
+// pair.QEMUFound.
+func (d *Driver) findQEMU(a pair.FindQEMU) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	qemu, err := d.adoptIntactQEMU(ctx)
 	if err == nil {
-		d.adopted(ctx, qemu, a.Op, func(ev pair.VMFound) { d.post(ev) })
+		d.adopted(ctx, qemu, a.Op, func(ev pair.QEMUFound) { d.post(ev) })
 		return
 	}
-	ev := pair.VMFound{Op: a.Op}
+	ev := pair.QEMUFound{Op: a.Op}
 	// The adoption has failed. The process that QEMU's directory names may still exist, or may have
 	// ended and left its files.
-	if _, idErr := qmp.Identity(d.dir); !errors.Is(err, qmp.ErrNoVM) && !errors.Is(idErr, qmp.ErrNoVM) {
+	if _, idErr := qmp.Identity(d.dir); !errors.Is(err, qmp.ErrNoQEMU) && !errors.Is(idErr, qmp.ErrNoQEMU) {
 		// This QEMU may be the only copy of the VM. freeQEMU tries again to adopt it.
 		d.log.Warn().Err(err).Msg("QEMU runs here and does not answer; colod tries to adopt it until it does")
 		d.unadopted, ev.Found = a.Op, true
-	} else if !errors.Is(err, qmp.ErrNoVM) {
+	} else if !errors.Is(err, qmp.ErrNoQEMU) {
 		d.log.Warn().Err(err).Msg("removing what an ended QEMU left behind")
 		if err := d.platform.EndStale(ctx, d.dir); err != nil {
 			d.log.Error().Err(err).Msg("cannot remove it")
@@ -237,12 +237,12 @@ func (d *Driver) findQEMU(a pair.FindVM) {
 }
 
 // adopted takes a QEMU that was found running. tell gets the event for the pair machine.
-func (d *Driver) adopted(ctx context.Context, qemu platform.VM, id uint64, tell func(pair.VMFound)) {
+func (d *Driver) adopted(ctx context.Context, qemu platform.QEMU, id uint64, tell func(pair.QEMUFound)) {
 	d.log.Info().Int("pid", qemu.PID()).Stringer("qemu", qemu.Version()).Msg("a running QEMU was found and is adopted")
 	// Settle ends an interrupted enlargement or commit of the disks. It comes before the query of
 	// the run state, because the earlier colod may have paused the VM for that operation.
 	settled := d.disks.Settle(ctx, qemu)
-	ev := pair.VMFound{Op: id, Found: true}
+	ev := pair.QEMUFound{Op: id, Found: true}
 	if c, err := qemu.QueryColo(ctx); err == nil {
 		ev.Copy = c.Mode == "secondary"
 	}
@@ -283,15 +283,15 @@ func (d *Driver) adoptLate(ctx context.Context) error {
 	}
 	id := d.unadopted
 	d.unadopted = 0
-	d.adopted(ctx, qemu, id, func(pair.VMFound) {})
+	d.adopted(ctx, qemu, id, func(pair.QEMUFound) {})
 	return nil
 }
 
-// launch has the worker launch a QEMU, and posts pair.VMLaunched. It is called on the loop.
-func (d *Driver) launch(a pair.LaunchVM) {
+// launch has the worker launch a QEMU, and posts pair.QEMULaunched. It is called on the loop.
+func (d *Driver) launch(a pair.LaunchQEMU) {
 	s := d.Sessions.accept(a.Session)
 	d.workers.qemu.do(func() {
-		ev := pair.VMLaunched{Op: a.Op, Outside: d.Custody.Outside()}
+		ev := pair.QEMULaunched{Op: a.Op, Outside: d.Custody.Outside()}
 		if err := d.launchQEMU(a, s); err != nil {
 			ev.Err, ev.Outside = pair.Why(err), d.Custody.Outside()
 			ev.Cause = findLaunchCause(err, a.Incoming)
@@ -303,7 +303,7 @@ func (d *Driver) launch(a pair.LaunchVM) {
 // launchQEMU ends any former QEMU, and launches a new one. With a.Incoming, the new QEMU is the
 // secondary of session s, and waits for the primary's state. Otherwise the VM boots, or resumes
 // from a snapshot's memory. If that memory cannot be loaded, the VM boots instead.
-func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
+func (d *Driver) launchQEMU(a pair.LaunchQEMU, s *protection) error {
 	parent := context.Background()
 	if a.Incoming {
 		if s == nil {
@@ -430,7 +430,7 @@ func (d *Driver) launchQEMU(a pair.LaunchVM, s *protection) error {
 
 // startQEMU launches QEMU. If a QEMU already runs the VM here without colod, a start adopts that
 // QEMU instead.
-func (d *Driver) startQEMU(ctx context.Context, cfg *config.Pair, incoming bool) (platform.VM, error) {
+func (d *Driver) startQEMU(ctx context.Context, cfg *config.Pair, incoming bool) (platform.QEMU, error) {
 	if !incoming {
 		if qemu, err := d.Custody.Take(ctx); qemu != nil || err != nil {
 			return qemu, err
@@ -442,7 +442,7 @@ func (d *Driver) startQEMU(ctx context.Context, cfg *config.Pair, incoming bool)
 	if err := d.cards.UseOwn(); err != nil {
 		return nil, err
 	}
-	return d.platform.LaunchVM(ctx, cfg, d.dir, incoming)
+	return d.platform.LaunchQEMU(ctx, cfg, d.dir, incoming)
 }
 
 // clear ends the driver's QEMU, if there is one, and forgets it.
@@ -497,12 +497,12 @@ func (d *Driver) clearDeadQEMU() {
 	}
 }
 
-// endQEMU ends QEMU, or with a.LetGo leaves it running without colod. It posts pair.VMGone.
-func (d *Driver) endQEMU(a pair.EndVM) {
+// endQEMU ends QEMU, or with a.LetGo leaves it running without colod. It posts pair.QEMUGone.
+func (d *Driver) endQEMU(a pair.EndQEMU) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	if a.LetGo {
-		d.post(pair.VMGone{Op: a.Op, Err: pair.Why(d.letQEMUGo(ctx))})
+		d.post(pair.QEMUGone{Op: a.Op, Err: pair.Why(d.letQEMUGo(ctx))})
 		return
 	}
 	had := d.qemu.Load()
@@ -513,7 +513,7 @@ func (d *Driver) endQEMU(a pair.EndVM) {
 	if err == nil && had != nil {
 		d.log.Info().Int("pid", had.PID()).Msg("QEMU ended")
 	}
-	d.post(pair.VMGone{Op: a.Op, Err: pair.Why(err)})
+	d.post(pair.QEMUGone{Op: a.Op, Err: pair.Why(err)})
 }
 
 // stuckDeathPoll is the time between two checks of a QEMU that was killed and still exists.
@@ -527,7 +527,7 @@ func (d *Driver) reportStuckDeath(ctx context.Context, h *qemuHandle) {
 			return
 		}
 		if stat, err := procstat.Process(h.PID()); err == nil && stat.Ended() {
-			d.post(pair.VMDied{VM: h.id, Reason: "colod has killed it"})
+			d.post(pair.QEMUDied{QEMU: h.id, Reason: "colod has killed it"})
 			return
 		}
 	}
@@ -537,7 +537,7 @@ func (d *Driver) reportStuckDeath(ctx context.Context, h *qemuHandle) {
 func (d *Driver) letQEMUGo(ctx context.Context) error {
 	// That QEMU runs, and without a note of its release the next launch would end it.
 	if d.unadopted != 0 {
-		if err := d.adoptLate(ctx); err != nil && !errors.Is(err, qmp.ErrNoVM) {
+		if err := d.adoptLate(ctx); err != nil && !errors.Is(err, qmp.ErrNoQEMU) {
 			return err
 		}
 	}
@@ -599,13 +599,13 @@ func (h *qemuHandle) pauseVM(ctx context.Context, disks *storage.Disks, isProtec
 			return fmt.Sprintf("%v; try again later", err)
 		}
 	}
-	return h.runCommand(ctx, "pause the VM", platform.VM.Stop)
+	return h.runCommand(ctx, "pause the VM", platform.QEMU.Stop)
 }
 
 // resumeVM resumes the VM, and returns why that has failed, or "". A VM that was paused by a disk
 // error first repeats its request, which may fail again.
 func (h *qemuHandle) resumeVM(ctx context.Context) string {
-	return h.runCommand(ctx, "resume the VM", func(qemu platform.VM, ctx context.Context) error {
+	return h.runCommand(ctx, "resume the VM", func(qemu platform.QEMU, ctx context.Context) error {
 		const atDiskError, repeatWait = "io-error", 500 * time.Millisecond
 		before, _ := qemu.QueryStatus(ctx) // Cont reports a QEMU that does not answer
 		if err := qemu.Cont(ctx); err != nil || before.Status != atDiskError {
@@ -631,8 +631,8 @@ type freeing struct {
 	isSaved   bool          // saved was closed because the disks would survive a power cut
 }
 
-// free has the worker make QEMU leave COLO, and posts pair.VMFreed. It is called on the loop.
-func (d *Driver) free(a pair.FreeVM) {
+// free has the worker make QEMU leave COLO, and posts pair.QEMUFreed. It is called on the loop.
+func (d *Driver) free(a pair.FreeQEMU) {
 	f := &freeing{session: d.Sessions.present, secondary: d.loop.machine.Role() == pair.Secondary}
 	f.done, f.saved = make(chan struct{}), make(chan struct{})
 	if h := d.qemu.Load(); h != nil {
@@ -650,8 +650,8 @@ func (d *Driver) free(a pair.FreeVM) {
 			close(f.saved)
 		}
 		close(f.done)
-		lost := errors.Is(f.err, qmp.ErrNoVM) || errors.Is(f.err, qmp.ErrGuestEnded)
-		d.post(pair.VMFreed{Op: a.Op, Err: pair.Why(f.err), Lost: lost})
+		lost := errors.Is(f.err, qmp.ErrNoQEMU) || errors.Is(f.err, qmp.ErrGuestEnded)
+		d.post(pair.QEMUFreed{Op: a.Op, Err: pair.Why(f.err), Lost: lost})
 	})
 	// The cleanup is a job of its own, so that the result does not wait for it.
 	d.workers.qemu.do(func() {
@@ -675,7 +675,7 @@ func (d *Driver) freeQEMU(s *protection, secondary bool, saved func()) error {
 	}
 	h := d.qemu.Load()
 	if h == nil {
-		return qmp.ErrNoVM
+		return qmp.ErrNoQEMU
 	}
 	// An adopted QEMU may hold half of a checkpoint, and must not take over then (adopt.go).
 	if d.isUnchecked && s == nil {

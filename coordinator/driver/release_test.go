@@ -18,7 +18,7 @@ import (
 func TestReleaseAndAdopt(t *testing.T) {
 	p := newTestPair(t)
 	a, b := p.protected()
-	vm := p.Hosts.VM(a.dir)
+	qemu := p.Hosts.QEMU(a.dir)
 	if err := b.Custody.Release(t.Context(), api.ReleaseRequest{}); err == nil || !strings.Contains(err.Error(), "release it on host a") {
 		t.Errorf("the secondary's node answered: %v", err)
 	}
@@ -31,8 +31,8 @@ func TestReleaseAndAdopt(t *testing.T) {
 	left := func() {
 		t.Helper()
 		a.awaitState("stopped", "none")
-		if a.qemu.Load() != nil || !vm.Lives() {
-			t.Errorf("after the release colod has VM %v, and the guest's lives: %v", a.qemu.Load(), vm.Lives())
+		if a.qemu.Load() != nil || !qemu.Lives() {
+			t.Errorf("after the release colod has VM %v, and the guest's lives: %v", a.qemu.Load(), qemu.Lives())
 		}
 		if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}); err == nil || !strings.Contains(err.Error(), "still runs the VM") {
 			t.Errorf("a start beside the running guest was answered with: %v", err)
@@ -50,7 +50,7 @@ func TestReleaseAndAdopt(t *testing.T) {
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpAdopt}); err != nil {
 		t.Fatal(err)
 	}
-	if h := a.qemu.Load(); h == nil || h.VM != vm {
+	if h := a.qemu.Load(); h == nil || h.QEMU != qemu {
 		t.Errorf("adopted was %+v", h)
 	}
 	a.awaitState("protected", "speaker")
@@ -64,7 +64,7 @@ func TestReleaseAndAdopt(t *testing.T) {
 func TestUnreadableNoteLeavesTheNetwork(t *testing.T) {
 	p := newTestPair(t)
 	a, _ := p.protected()
-	vm, note := p.Hosts.VM(a.dir), filepath.Join(a.state, "released")
+	qemu, note := p.Hosts.QEMU(a.dir), filepath.Join(a.state, "released")
 	must.OK(t, a.Custody.Release(t.Context(), api.ReleaseRequest{}))
 	a.awaitState("stopped", "none")
 	must.OK(t, os.Truncate(note, 40))
@@ -77,7 +77,7 @@ func TestUnreadableNoteLeavesTheNetwork(t *testing.T) {
 		t.Error("the next colod has taken the guest's tap")
 	}
 
-	must.OK(t, vm.Kill(t.Context()))
+	must.OK(t, qemu.Kill(t.Context()))
 	must.OK(t, os.Remove(note))
 	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
 	a.awaitState("protected", "speaker")
@@ -88,7 +88,7 @@ func TestUnreadableNoteLeavesTheNetwork(t *testing.T) {
 func TestAdoptionContinues(t *testing.T) {
 	p := newTestPair(t)
 	a, _ := p.protected()
-	vm := p.Hosts.VM(a.dir)
+	qemu := p.Hosts.QEMU(a.dir)
 	if err := a.Custody.Release(t.Context(), api.ReleaseRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestAdoptionContinues(t *testing.T) {
 	}
 	a = a.restart()
 	a.awaitState("protected", "speaker")
-	if h := a.qemu.Load(); h == nil || h.VM != vm {
+	if h := a.qemu.Load(); h == nil || h.QEMU != qemu {
 		t.Errorf("the guest runs in %+v", h)
 	}
 }

@@ -95,12 +95,12 @@ func (d *Driver) checkSettled(alive bool) error {
 	settled := false
 	switch state := m.State(); state {
 	case pair.Idle, pair.Standby, pair.Stopped:
-		settled = m.Role() == pair.NoRole && !alive && d.VM() == nil
+		settled = m.Role() == pair.NoRole && !alive && d.QEMU() == nil
 	case pair.Promoting:
 		// The time between two failed launches counts as settled, because a new entry may fix the
 		// failure. No launch is under way while QEMU's worker is idle.
 		isBetweenLaunches := m.Cause().IsStartFailure() && d.workers.qemu.doIfIdle(func() {})
-		settled = isBetweenLaunches && !alive && d.VM() == nil
+		settled = isBetweenLaunches && !alive && d.QEMU() == nil
 	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
 		// A primary keeps running without its driver. A secondary ends with its driver, so the
 		// other host must be known to run the primary.
@@ -108,7 +108,7 @@ func (d *Driver) checkSettled(alive bool) error {
 		if d.doubtsPartner() {
 			primary = nil
 		}
-		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasVM
+		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasQEMU
 		if !settled {
 			return fmt.Errorf("%w: QEMU on this host may be the VM's last copy; see colod status", ErrUnsettled)
 		}

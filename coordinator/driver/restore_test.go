@@ -111,8 +111,8 @@ func TestRestoreOfLostImage(t *testing.T) {
 		must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStart}))
 		a.awaitState("solo", "speaker")
 		a.end(t)
-		if vm := a.pair.Hosts.VM(a.dir); vm != nil {
-			vm.Die("the host has lost power")
+		if qemu := a.pair.Hosts.QEMU(a.dir); qemu != nil {
+			qemu.Die("the host has lost power")
 		}
 		must.OK(t, lose(a.disks.Layout().Disks[0].Path))
 		a = a.restart()

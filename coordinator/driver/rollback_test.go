@@ -140,7 +140,7 @@ func TestRollbackToMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		vm := func() *platformtest.VM { return a.pair.Hosts.VM(a.dir) }
+		qemu := func() *platformtest.QEMU { return a.pair.Hosts.QEMU(a.dir) }
 		if c.cut {
 			back, err := l.PrepareRollback(t.Context(), s, disk.Saved{Format: 1, ID: "2", Name: "kept"}, func(int, int64, int64) {})
 			if err == nil {
@@ -161,12 +161,12 @@ func TestRollbackToMemory(t *testing.T) {
 			t.Errorf("%s: it has booted because of %q", c.name, kept.Booted)
 		}
 		a.awaitState("solo", "speaker")
-		if got := vm().State(); got != c.runs || has() != "o" {
+		if got := qemu().State(); got != c.runs || has() != "o" {
 			t.Errorf("%s: the guest has the memory %q, want %q, and the disks %q", c.name, got, c.runs, has())
 		}
-		vm().Die("a fault")
-		a.await("another VM", func(api.PairStatus) bool { return vm() != nil && vm().Lives() })
-		if got := vm().State(); got != "" {
+		qemu().Die("a fault")
+		a.await("another VM", func(api.PairStatus) bool { return qemu() != nil && qemu().Lives() })
+		if got := qemu().State(); got != "" {
 			t.Errorf("%s: its next VM goes on with the memory %q, which does not fit the disks any more", c.name, got)
 		}
 	}
@@ -204,8 +204,8 @@ func TestRollbackAfterRestart(t *testing.T) {
 			}
 		}
 		a.end(t)
-		if vm := a.pair.Hosts.VM(a.dir); vm != nil {
-			vm.Die("the host has lost power")
+		if qemu := a.pair.Hosts.QEMU(a.dir); qemu != nil {
+			qemu.Die("the host has lost power")
 		}
 		a = a.restart()
 		a.awaitState("solo", "speaker")

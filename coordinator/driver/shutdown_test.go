@@ -24,7 +24,7 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 		grace, want := time.Hour, ""
 		if !obeys {
 			grace, want = time.Millisecond, pair.KilledLate
-			p.VM("a").Lock()
+			p.QEMU("a").Lock()
 		}
 		must.OK(t, b.Ask(t.Context(), pair.Ask{Op: pair.OpStop, Grace: grace}))
 		for _, side := range []*testSide{b, a} {
@@ -38,11 +38,11 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 func TestRollbackSparesASlowVM(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	a, _ := rollable(t)
-	vm := a.pair.VM("a")
-	vm.Lock()
+	qemu := a.pair.QEMU("a")
+	qemu.Lock()
 	_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
-	if err == nil || !strings.Contains(err.Error(), "the VM keeps its disks") || !vm.Lives() {
-		t.Fatalf("the VM lives: %t; %v", vm.Lives(), err)
+	if err == nil || !strings.Contains(err.Error(), "the VM keeps its disks") || !qemu.Lives() {
+		t.Fatalf("the VM lives: %t; %v", qemu.Lives(), err)
 	}
 	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpStop})) // as with --now
 	_, err = a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})
@@ -53,10 +53,10 @@ func TestRestSparesASlowVM(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	vm := p.VM("a")
-	vm.Lock()
-	if a.Rest(true); vm.Presses() == 0 || !vm.Lives() {
-		t.Errorf("after %d presses, the VM lives: %t", vm.Presses(), vm.Lives())
+	qemu := p.QEMU("a")
+	qemu.Lock()
+	if a.Rest(true); qemu.Presses() == 0 || !qemu.Lives() {
+		t.Errorf("after %d presses, the VM lives: %t", qemu.Presses(), qemu.Lives())
 	}
 }
 

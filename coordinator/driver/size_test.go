@@ -22,7 +22,7 @@ func TestSizeFollows(t *testing.T) {
 	has := func(when string, want machine.Size, nodes ...string) {
 		t.Helper()
 		for _, node := range nodes {
-			if memory, cpus, _ := p.VM(node).Size(t.Context()); memory != want.Memory || cpus != want.SMP {
+			if memory, cpus, _ := p.QEMU(node).Size(t.Context()); memory != want.Memory || cpus != want.SMP {
 				t.Fatalf("%s: the VM of node %s has %d MiB and %d processors, want %d and %d", when, node, memory/m, cpus, want.Memory/m, want.SMP)
 			}
 		}
@@ -61,7 +61,7 @@ func TestSizeFollows(t *testing.T) {
 		t.Errorf("node b has not one event %q:\n%s", want, b.log.String())
 	}
 
-	p.VM("a").Die("killed")
+	p.QEMU("a").Die("killed")
 	b.awaitState("protected", "speaker")
 	has("b has taken over", large, "a", "b")
 	configure(old)
@@ -84,7 +84,7 @@ func TestPluggedProcessors(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	p.VM("a").Plug(3)
+	p.QEMU("a").Plug(3)
 	a.supervision.Looks(t.Context())
 	st := a.await("the processors", func(st api.PairStatus) bool { return st.VM.SMP == 3 })
 	if st.Size == nil || st.Size.SMP != 3 || st.Size.NextSMP != 1 {
@@ -92,7 +92,7 @@ func TestPluggedProcessors(t *testing.T) {
 	}
 	p.start("b")
 	a.awaitState("protected", "speaker")
-	if _, cpus, _ := p.VM("b").Size(t.Context()); cpus != 3 {
+	if _, cpus, _ := p.QEMU("b").Size(t.Context()); cpus != 3 {
 		t.Errorf("the copy has %d processors", cpus)
 	}
 }

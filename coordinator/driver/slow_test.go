@@ -16,18 +16,18 @@ func TestTakeoverOfSlowCopy(t *testing.T) {
 		p := newTestPair(t)
 		a, b := p.protected()
 		copied := b.qemu.Load()
-		vm := copied.VM.(*platformtest.VM)
+		qemu := copied.QEMU.(*platformtest.QEMU)
 		s := b.Sessions.shared.Load()
 		defer s.Relay().Cut()
 		// the data path needs to know which checkpoint the copy continues from
 		s.SetRelay(&platformtest.Relay{Now: relay.Stats{Phase: relay.Transferring}})
-		vm.Hang()
+		qemu.Hang()
 		b.Peers.Down("a", "it sent nothing")
 		b.await("the question that is repeated", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "colod keeps asking it") })
 		if dies {
-			vm.Die("killed")
+			qemu.Die("killed")
 		} else {
-			vm.Wake()
+			qemu.Wake()
 		}
 		b.awaitState("solo", "speaker")
 		if now := b.qemu.Load(); (now == copied) == dies {

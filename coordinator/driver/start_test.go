@@ -55,10 +55,10 @@ func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 func TestDeadSecondaryIsForgotten(t *testing.T) {
 	a, b := newTestPair(t).protected()
 	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpMaintenance, On: true})) // no new secondary
-	b.pair.Hosts.VM(b.dir).Die("guest-shutdown")
+	b.pair.Hosts.QEMU(b.dir).Die("guest-shutdown")
 	a.awaitState("solo", "speaker")
 	must.OK(t, a.Ask(t.Context(), pair.Ask{Op: pair.OpDelete}))
-	b.await("the end of the dead VM", func(st api.PairStatus) bool { return st.State == "stopped" && b.VM() == nil })
+	b.await("the end of the dead VM", func(st api.PairStatus) bool { return st.State == "stopped" && b.QEMU() == nil })
 }
 
 // A start on a host whose images are outdated because the VM runs on the other host is refused for

@@ -51,17 +51,17 @@ func TestEpochIsSaved(t *testing.T) {
 	}
 }
 
-// committingVM has a takeover's overlays until the third look at them.
-type committingVM struct {
-	platform.VM
+// committingQEMU has a takeover's overlays until the third look at them.
+type committingQEMU struct {
+	platform.QEMU
 	monitor *qmp.Monitor
 	looks   atomic.Int32
 }
 
-func (vm *committingVM) Monitor() *qmp.Monitor { return vm.monitor }
+func (qemu *committingQEMU) Monitor() *qmp.Monitor { return qemu.monitor }
 
-func (vm *committingVM) Stop(context.Context) error {
-	if vm.looks.Load() < 3 {
+func (qemu *committingQEMU) Stop(context.Context) error {
+	if qemu.looks.Load() < 3 {
 		return errors.New("paused during the commit")
 	}
 	return nil
@@ -70,18 +70,18 @@ func (vm *committingVM) Stop(context.Context) error {
 func TestPauseAwaitsTheCommit(t *testing.T) {
 	d, _ := rollable(t)
 	former := d.qemu.Load()
-	vm := &committingVM{VM: former.VM}
+	qemu := &committingQEMU{QEMU: former.QEMU}
 	var err error
-	vm.monitor, err = qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
-		if cmd.Name == "query-named-block-nodes" && vm.looks.Add(1) < 3 {
+	qemu.monitor, err = qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
+		if cmd.Name == "query-named-block-nodes" && qemu.looks.Add(1) < 3 {
 			c.Return(cmd, `[{"node-name": "colod-active0"}]`)
 		} else {
 			c.Return(cmd, "[]")
 		}
 	}), nil)
 	must.OK(t, err)
-	defer vm.monitor.Close()
-	h := &qemuHandle{VM: vm, id: former.id, run: &platform.Running{VM: vm, ID: former.id}}
+	defer qemu.monitor.Close()
+	h := &qemuHandle{QEMU: qemu, id: former.id, run: &platform.Running{QEMU: qemu, ID: former.id}}
 	h.sized.Store(former.sized.Load())
 	d.qemu.Store(h)
 	defer d.qemu.Store(former)

@@ -19,7 +19,7 @@ func (d *Driver) openDisks(history identity.History) {
 	d.disks.Disks = storage.New(storage.Options{
 		Pair: d.cfg, Node: d.node, StateDir: d.stateDir, VMDir: d.dir, Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, Save: func(job func()) { d.workers.disk.do(job) },
-		VM: d.VM, Turns: d.giveTurn, Session: d.Sessions.disks,
+		QEMU: d.QEMU, Turns: d.giveTurn, Session: d.Sessions.disks,
 		Post: d.post, Say: func(text string) { d.loop.box.post(func() { d.say(text) }) },
 		Loop:      func(fn func(*pair.Machine)) { d.loop.box.post(func() { fn(d.loop.machine) }) },
 		Enlarging: d.backups.Enlarged, Identity: d.identifyVM, IsPauseLong: d.isPauseLongAnyway,
@@ -49,7 +49,7 @@ func (d *Driver) openDisks(history identity.History) {
 	age.Load()
 	d.backups.Options = backup.Options{
 		Pair: d.cfg.Name, Node: d.node, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
-		Ctx: d.ctx, Go: d.watchers.Go, VM: d.VM, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.explainPause,
+		Ctx: d.ctx, Go: d.watchers.Go, QEMU: d.QEMU, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.explainPause,
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), Age: age,
 		Identity: d.identifyVM, Record: d.LastRecord, CheckImages: d.checkImages,
 	}
@@ -65,7 +65,7 @@ func (d *Driver) Backups() *backup.Backups { return &d.backups }
 // tellWorth tells the pair machine whether the images here are those with which the VM ran last. It
 // does nothing while a QEMU has the images. Any goroutine may call it.
 func (d *Driver) tellWorth(r witness.Record) {
-	if d.VM() == nil {
+	if d.QEMU() == nil {
 		// The ownership record of another VM may have named these replaced hosts.
 		replaced := statedir.ListReplaced(d.stateDir)
 		d.loop.box.post(func() { d.history.NoteReplaced(replaced...) })

@@ -18,15 +18,15 @@ import (
 	"colod/qmp/qmptest"
 )
 
-// promptVM is a secondary whose monitor answers at once.
-type promptVM struct {
-	platform.VM
+// promptQEMU is a secondary whose monitor answers at once.
+type promptQEMU struct {
+	platform.QEMU
 	monitor *qmp.Monitor
 }
 
-func (vm promptVM) Monitor() *qmp.Monitor { return vm.monitor }
+func (qemu promptQEMU) Monitor() *qmp.Monitor { return qemu.monitor }
 
-func (promptVM) LostHeartbeat(ctx context.Context) (time.Time, error) { return time.Now(), ctx.Err() }
+func (promptQEMU) LostHeartbeat(ctx context.Context) (time.Time, error) { return time.Now(), ctx.Err() }
 
 // TestSlowOverlaysAreNoSilentQEMU: saving the overlays may take longer than QEMU has for an answer.
 func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
@@ -36,8 +36,8 @@ func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
 	}), nil)
 	must.OK(t, err)
 	defer q.Close()
-	d, vm := &Driver{}, promptVM{monitor: q}
-	d.qemu.Store(&qemuHandle{VM: vm, run: &platform.Running{VM: vm}})
+	d, qemu := &Driver{}, promptQEMU{monitor: q}
+	d.qemu.Store(&qemuHandle{QEMU: qemu, run: &platform.Running{QEMU: qemu}})
 	image := config.Disk{Path: filepath.Join(t.TempDir(), "image"), Format: "raw", Size: 1 << 20, Kind: "replicated"}
 	d.disks.Disks = storage.New(storage.Options{Pair: &config.Pair{Name: "g", Disks: []config.Disk{image}}, StateDir: t.TempDir(), Log: zerolog.Nop(), Ctx: t.Context()})
 	dir := d.disks.Layout().Dir

@@ -9,12 +9,12 @@ func TestTunnels(t *testing.T) {
 	for _, offers := range []bool{false, true} {
 		p := newTestPair(t)
 		p.start("a").awaitState("solo", "speaker")
-		if p.VM("a").Tunnels() {
+		if p.QEMU("a").Tunnels() {
 			t.Error("a guest that boots is offered segmentation of tunnels")
 		}
-		p.VM("a").OfferTunnels(offers)
+		p.QEMU("a").OfferTunnels(offers)
 		p.start("b").awaitState("protected", "secondary")
-		if got := p.VM("b").Tunnels(); got != offers {
+		if got := p.QEMU("b").Tunnels(); got != offers {
 			t.Errorf("offered to the speaker's guest: %t, to its copy: %t", offers, got)
 		}
 	}

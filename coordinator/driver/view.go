@@ -103,7 +103,7 @@ func (d *Driver) look() view {
 	m := d.loop.machine
 	v := view{
 		state: m.State(), role: m.Role(), reason: m.Reason(), cause: m.Cause(), since: d.loop.since, record: m.Record(),
-		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasQEMU: m.HasVM(),
+		paused: m.Paused() && m.Halted() == "", halted: m.Halted(), hasQEMU: m.HasQEMU(),
 		strangers: m.Strangers(), loses: m.Loses(), killed: findKill(m),
 		parted: d.history.ExplainParted(), oneCopy: d.explainOneCopy(),
 	}
@@ -158,8 +158,8 @@ func findKill(m *pair.Machine) string {
 	return ""
 }
 
-// VM returns the VM's QEMU on this host, or nil if there is none. It does not wait for the loop.
-func (d *Driver) VM() *platform.Running { return d.qemu.Load().running() }
+// QEMU returns the VM's QEMU on this host, or nil if there is none. It does not wait for the loop.
+func (d *Driver) QEMU() *platform.Running { return d.qemu.Load().running() }
 
 // Maintained reports whether the VM is in maintenance. It does not wait for the loop.
 func (d *Driver) Maintained() bool { return d.notes.Maintenance() != nil }

@@ -132,5 +132,5 @@ func (d *Driver) reportHeldBack(v lag.Verdict) {
 	case lag.OtherQEMU:
 		by = pair.OtherQEMU
 	}
-	d.post(pair.HeldBack{VM: h.id, By: by, Reason: v.Reason, IsSilent: v.IsSilent, IsOvertaken: v.IsOvertaken})
+	d.post(pair.HeldBack{QEMU: h.id, By: by, Reason: v.Reason, IsSilent: v.IsSilent, IsOvertaken: v.IsOvertaken})
 }

@@ -108,7 +108,7 @@ func (w *worker) queue(job func()) *ticket {
 }
 
 // await waits until the job is done. If the job has not begun within the given time, await returns
-// platform.ErrVMBusy, and the job never runs. A time of 0 means no limit.
+// platform.ErrQEMUBusy, and the job never runs. A time of 0 means no limit.
 func (t *ticket) await(within time.Duration) error {
 	if within > 0 {
 		limit := time.NewTimer(within)
@@ -120,7 +120,7 @@ func (t *ticket) await(within time.Duration) error {
 		case <-t.worker.done:
 		}
 		if t.taken.CompareAndSwap(false, true) {
-			return platform.ErrVMBusy
+			return platform.ErrQEMUBusy
 		}
 	}
 	if !t.worker.await(t.done) {

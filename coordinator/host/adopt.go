@@ -30,13 +30,13 @@ func (h *Host) CleanPaths(p *config.Pair) error {
 	return err
 }
 
-// ClaimVM registers a running QEMU in the run directory dir, so that colod manages it from now on.
-func (h *Host) ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (platform.VM, error) {
-	vm, err := qmp.Claim(ctx, dir, f)
+// ClaimQEMU registers a running QEMU in the run directory dir, so that colod manages it from now on.
+func (h *Host) ClaimQEMU(ctx context.Context, dir string, f qmp.Foreign) (platform.QEMU, error) {
+	qemu, err := qmp.Claim(ctx, dir, f)
 	if err != nil {
 		return nil, err
 	}
-	return newHostQEMU(ctx, vm), nil
+	return newHostQEMU(ctx, qemu), nil
 }
 
 // guestPorts reads the VLANs and the isolation of the VM's taps on their bridges.
@@ -59,19 +59,19 @@ func guestPorts(taps []string) (map[string]*machine.Port, error) {
 	return all, nil
 }
 
-// InspectVM inspects the QEMU behind a monitor socket. It also returns the machine that the VM's
+// InspectQEMU inspects the QEMU behind a monitor socket. It also returns the machine that the VM's
 // configuration produces, for [machine.Compare].
-func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*machine.Running, *qmp.Machine, error) {
+func (h *Host) InspectQEMU(ctx context.Context, p *config.Pair, monitor string) (*machine.Running, *qmp.Machine, error) {
 	accel, err := h.accel.choose(ctx, &p.VM)
 	if err != nil {
 		return nil, nil, err
 	}
-	vm, err := qmp.Adopt(ctx, monitor)
+	qemu, err := qmp.Adopt(ctx, monitor)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: the socket must be one on which QEMU itself listens (-qmp unix:PATH,server=on,wait=off), and nobody else may be connected", err)
 	}
-	defer vm.Close()
-	got, err := machine.Inspect(ctx, vm)
+	defer qemu.Close()
+	got, err := machine.Inspect(ctx, qemu)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,7 +81,7 @@ func (h *Host) InspectVM(ctx context.Context, p *config.Pair, monitor string) (*
 	got.Variables = machine.Variables(p, h.stateDir)
 	p = new(*p)
 	p.VM.Traits = hardware.ReadTraits(got.Process.Args) // as the secondary will have them
-	cfg := machine.VMConfig(p, os.TempDir(), accel)
+	cfg := machine.QEMUConfig(p, os.TempDir(), accel)
 	if cfg.Firmware, err = machine.FindFirmware(p, h.stateDir); err != nil {
 		return nil, nil, err
 	}

@@ -102,7 +102,7 @@ func (c *connections) load() ([]byte, error) {
 	}
 	saved, table, ok := strings.Cut(string(b), "\n")
 	id, err := qmp.Identity(c.dir)
-	if !ok || errors.Is(err, qmp.ErrNoVM) || err == nil && id != saved {
+	if !ok || errors.Is(err, qmp.ErrNoQEMU) || err == nil && id != saved {
 		return nil, c.put(nil) // the file belongs to an earlier QEMU
 	}
 	if err != nil {

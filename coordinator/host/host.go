@@ -182,9 +182,9 @@ func (h *Host) Link(ctx context.Context, raw net.Conn, conf *tls.Config, server 
 	return hostLink{l}, nil
 }
 
-// LaunchVM prepares the VM's files and launches its QEMU, with dir as the run directory. incoming
+// LaunchQEMU prepares the VM's files and launches its QEMU, with dir as the run directory. incoming
 // is set for a QEMU that receives the VM from another host.
-func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.VM, error) {
+func (h *Host) LaunchQEMU(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.QEMU, error) {
 	accel, err := h.accel.choose(ctx, &p.VM)
 	if err != nil {
 		return nil, err
@@ -214,55 +214,55 @@ func (h *Host) LaunchVM(ctx context.Context, p *config.Pair, dir string, incomin
 		}
 		cfg.Later = []string{layout.Dir}
 	}
-	vm, err := qmp.Launch(ctx, cfg, incoming)
+	qemu, err := qmp.Launch(ctx, cfg, incoming)
 	if err == nil && cfg.Loads {
-		err = loadState(ctx, vm, p.VM.State)
+		err = loadState(ctx, qemu, p.VM.State)
 	}
 	if err != nil {
 		return nil, err
 	}
 	// QEMU has inherited colod's raised priority. A process that may raise a priority may also
 	// lower it.
-	_ = setNice(vm.PID(), 0)
-	return newHostQEMU(ctx, vm), nil
+	_ = setNice(qemu.PID(), 0)
+	return newHostQEMU(ctx, qemu), nil
 }
 
 // loadState lets a new QEMU resume the VM from the memory saved in a file. If that fails, it ends
 // the QEMU.
-func loadState(ctx context.Context, vm *qmp.VM, path string) error {
+func loadState(ctx context.Context, qemu *qmp.QEMU, path string) error {
 	f, err := os.Open(path)
 	if err == nil {
 		defer f.Close()
-		err = vm.LoadState(ctx, f)
+		err = qemu.LoadState(ctx, f)
 	}
 	if err == nil {
 		return nil
 	}
-	if errors.Is(err, qmp.ErrVMDied) {
+	if errors.Is(err, qmp.ErrQEMUDied) {
 		err = fmt.Errorf("the file %s is damaged: %w; the disks of the snapshot are not affected, and colod snapshot rollback --boot uses only them", path, err)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), platform.StepTimeout)
 	defer cancel()
-	if kerr := vm.Kill(ctx); kerr != nil {
+	if kerr := qemu.Kill(ctx); kerr != nil {
 		return errors.Join(err, kerr)
 	}
-	return errors.Join(err, vm.Remove(), vm.Close())
+	return errors.Join(err, qemu.Remove(), qemu.Close())
 }
 
-// hostQEMU is a real QEMU process that implements platform.VM. It manages the priorities of QEMU's
+// hostQEMU is a real QEMU process that implements platform.QEMU. It manages the priorities of QEMU's
 // threads, and delivers QEMU's events on a plain channel.
 type hostQEMU struct {
-	*qmp.VM
+	*qmp.QEMU
 	threads *qemuThreads
 }
 
-func newHostQEMU(ctx context.Context, vm *qmp.VM) hostQEMU {
+func newHostQEMU(ctx context.Context, qemu *qmp.QEMU) hostQEMU {
 	tctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
 	defer cancel()
 	// Ask for MIGRATION events, which show when another program migrates the VM. A QEMU that is
 	// being copied refuses this, but it was already asked at its launch.
-	_ = vm.TellMigrations(tctx)
-	return hostQEMU{vm, newQEMUThreads(vm)}
+	_ = qemu.TellMigrations(tctx)
+	return hostQEMU{qemu, newQEMUThreads(qemu)}
 }
 
 func (v hostQEMU) Events() (<-chan qmp.Event, func()) {
@@ -274,14 +274,14 @@ func (v hostQEMU) Events() (<-chan qmp.Event, func()) {
 // a raised priority for that time.
 func (v hostQEMU) LostHeartbeat(ctx context.Context) (time.Time, error) {
 	defer boostPriority(v.PID())()
-	return v.VM.LostHeartbeat(ctx)
+	return v.QEMU.LostHeartbeat(ctx)
 }
 
 // StartColo makes the first copy of the VM, without taking processor time from the VM. The
 // checkpoints that follow get precedence.
 func (v hostQEMU) StartColo(ctx context.Context, sock string) (time.Time, error) {
 	v.threads.copying.Store(true)
-	resumed, err := v.VM.StartColo(ctx, sock)
+	resumed, err := v.QEMU.StartColo(ctx, sock)
 	v.threads.copying.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
@@ -291,7 +291,7 @@ func (v hostQEMU) StartColo(ctx context.Context, sock string) (time.Time, error)
 
 // Disown gives QEMU up, and lets it keep running with ordinary priorities.
 func (v hostQEMU) Disown() error {
-	if err := v.VM.Disown(); err != nil {
+	if err := v.QEMU.Disown(); err != nil {
 		return err // colod still manages the QEMU
 	}
 	v.threads.leave()
@@ -312,13 +312,13 @@ func (v hostQEMU) Unanswered() int { return v.Monitor().Unanswered() }
 // Tend sets the priorities of the threads that QEMU has created since the last call.
 func (v hostQEMU) Tend(ctx context.Context) { v.threads.tend(ctx) }
 
-// AdoptVM connects to the QEMU that already runs in the run directory dir.
-func (h *Host) AdoptVM(ctx context.Context, dir string) (platform.VM, error) {
-	vm, err := qmp.Adopt(ctx, dir)
+// AdoptQEMU connects to the QEMU that already runs in the run directory dir.
+func (h *Host) AdoptQEMU(ctx context.Context, dir string) (platform.QEMU, error) {
+	qemu, err := qmp.Adopt(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	return newHostQEMU(ctx, vm), nil
+	return newHostQEMU(ctx, qemu), nil
 }
 
 // EndStale ends a QEMU that cannot be adopted.
@@ -344,7 +344,7 @@ func (h *Host) SecondaryRelay(ctx context.Context, conn net.Conn, sock string, o
 
 var (
 	_ platform.Platform = (*Host)(nil)
-	_ platform.VM       = hostQEMU{}
+	_ platform.QEMU     = hostQEMU{}
 )
 
 func (h *Host) String() string { return fmt.Sprintf("host with run directory %s", h.runDir) }

@@ -28,7 +28,7 @@ func setNice(pid, nice int) error { return priority.Set(pid, nice) }
 // qemuThreads gives the threads of a QEMU the priorities that suit the VM. Where that is not
 // permitted, QEMU runs with the priorities that it has.
 type qemuThreads struct {
-	vm   *qmp.VM
+	qemu *qmp.QEMU
 	mu   sync.Mutex
 	left bool
 	// copying is set during the first copy to a secondary. Nothing waits for QEMU's migration
@@ -36,9 +36,9 @@ type qemuThreads struct {
 	copying atomic.Bool
 }
 
-func newQEMUThreads(vm *qmp.VM) *qemuThreads {
-	setBatchPolicy(vm.PID())
-	return &qemuThreads{vm: vm}
+func newQEMUThreads(qemu *qmp.QEMU) *qemuThreads {
+	setBatchPolicy(qemu.PID())
+	return &qemuThreads{qemu: qemu}
 }
 
 // tend gives precedence to the threads that QEMU's main loop has created since the last call.
@@ -57,11 +57,11 @@ func (g *qemuThreads) tend(ctx context.Context) {
 // virtual CPU has that policy: those threads existed earlier, so somebody else has chosen the
 // policy for the whole process.
 func (g *qemuThreads) heirs(ctx context.Context) []int {
-	heirs, err := priority.Heirs(g.vm.PID())
+	heirs, err := priority.Heirs(g.qemu.PID())
 	if err != nil || len(heirs) == 0 {
 		return nil
 	}
-	cpus, err := g.vm.CPUThreads(ctx)
+	cpus, err := g.qemu.CPUThreads(ctx)
 	if err != nil || slices.ContainsFunc(cpus, func(tid int) bool { return slices.Contains(heirs, tid) }) {
 		return nil
 	}
@@ -76,11 +76,11 @@ func (g *qemuThreads) leave() {
 	defer g.mu.Unlock()
 	g.left = true
 	heirs := g.heirs(ctx)
-	setOrdinaryPolicy(g.vm.PID())
+	setOrdinaryPolicy(g.qemu.PID())
 	for _, tid := range heirs {
 		setOrdinaryPolicy(tid)
 	}
-	_ = priority.Unprompt(g.vm.PID())
+	_ = priority.Unprompt(g.qemu.PID())
 }
 
 // setBatchPolicy keeps QEMU's main loop from interrupting virtual CPUs. The main loop is the thread

@@ -29,7 +29,7 @@ func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 	for i, e := range vms {
 		wg.Go(func() {
 			dir := filepath.Join(platform.VMDir(runDir, ""), e.Name())
-			if err := shutDownGuest(ctx, dir, out); err != nil && !errors.Is(err, qmp.ErrNoVM) {
+			if err := shutDownGuest(ctx, dir, out); err != nil && !errors.Is(err, qmp.ErrNoQEMU) {
 				errs[i] = fmt.Errorf("shut down VM %s: %w", e.Name(), err)
 			}
 		})
@@ -39,27 +39,27 @@ func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 }
 
 func shutDownGuest(ctx context.Context, dir string, out io.Writer) error {
-	vm, err := qmp.Adopt(ctx, dir)
+	qemu, err := qmp.Adopt(ctx, dir)
 	if err != nil {
 		return err
 	}
-	defer vm.Close()
-	if st, err := vm.QueryStatus(ctx); err == nil && st.Status == "paused" {
-		if err := vm.Cont(ctx); err != nil {
+	defer qemu.Close()
+	if st, err := qemu.QueryStatus(ctx); err == nil && st.Status == "paused" {
+		if err := qemu.Cont(ctx); err != nil {
 			return err
 		}
 	}
-	if err := vm.SystemPowerdown(ctx); err != nil {
+	if err := qemu.SystemPowerdown(ctx); err != nil {
 		return err
 	}
-	if path, err := vm.AgentSocket(ctx); err == nil && path != "" {
+	if path, err := qemu.AgentSocket(ctx); err == nil && path != "" {
 		a := agent.New(path)
 		defer a.Close()
 		_ = a.ShutDownWindows(ctx) // the power button may have been enough
 	}
 	fmt.Fprintf(out, "%s: colod does not run; the VM is shut down\n", filepath.Base(dir))
 	select {
-	case <-vm.Exited():
+	case <-qemu.Exited():
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("it still runs: %w", ctx.Err())

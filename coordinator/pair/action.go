@@ -15,8 +15,8 @@ import (
 // Action is something that the driver has to do. The driver (package driver) runs the pair machine,
 // and does all I/O for it.
 //
-// The driver takes the actions of one Step in their order. The actions on QEMU (FindVM, LaunchVM,
-// EndVM, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckVM, FreeVM, Copy, Trigger, Forget)
+// The driver takes the actions of one Step in their order. The actions on QEMU (FindQEMU, LaunchQEMU,
+// EndQEMU, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckQEMU, FreeQEMU, Copy, Trigger, Forget)
 // are carried out one after the other. So are the actions on the data path (Mute, Speak, Link,
 // Hold, HoldAll, MarkStopped, Cover, SecondaryStopped, SecondaryResumed), and the actions on the
 // witness. CutSession takes effect at once, before whatever is still under way, because it frees an
@@ -49,21 +49,21 @@ type (
 		Prev, Next witness.Record
 	}
 
-	// FindVM looks for a running QEMU of this VM and adopts it; result VMFound.
-	FindVM struct{ Op uint64 }
-	// LaunchVM launches QEMU; result VMLaunched. With Incoming, QEMU becomes a secondary and waits
+	// FindQEMU looks for a running QEMU of this VM and adopts it; result QEMUFound.
+	FindQEMU struct{ Op uint64 }
+	// LaunchQEMU launches QEMU; result QEMULaunched. With Incoming, QEMU becomes a secondary and waits
 	// for the VM's state. The net and state connections of Session are expected from then on. With
 	// Chosen, an operator has decided to use the images on this host despite any objection. If a
 	// QEMU already runs the VM here without colod, that QEMU is adopted instead.
-	LaunchVM struct {
+	LaunchQEMU struct {
 		Op       uint64
 		Incoming bool
 		Session  string
 		Chosen   bool
 	}
-	// EndVM ends QEMU at once, if it runs; result VMGone. With LetGo, QEMU keeps running, and colod
+	// EndQEMU ends QEMU at once, if it runs; result QEMUGone. With LetGo, QEMU keeps running, and colod
 	// no longer manages it.
-	EndVM struct {
+	EndQEMU struct {
 		Op    uint64
 		LetGo bool
 	}
@@ -76,7 +76,7 @@ type (
 	// ResetVM resets the VM, as QMP's system_reset does; result VMReset.
 	ResetVM struct{ Op uint64 }
 	// KeepCrash saves the evidence of the last moment of a VM that has crashed on this host. It is
-	// done before a ResetVM or EndVM that follows. No result.
+	// done before a ResetVM or EndQEMU that follows. No result.
 	KeepCrash struct{ Kind CrashKind }
 	// StopSaving cancels the saving of the VM's memory that the event Saving has announced. Another
 	// Saving event follows. No result.
@@ -84,15 +84,15 @@ type (
 	// Forget removes what is kept of a deleted VM: QEMU's files and the registry's entries. No
 	// result.
 	Forget struct{}
-	// CheckVM asks QEMU's monitor for a sign of life; result VMChecked. With Now it does not wait
+	// CheckQEMU asks QEMU's monitor for a sign of life; result QEMUChecked. With Now it does not wait
 	// for actions that are under way, such as Copy.
-	CheckVM struct {
+	CheckQEMU struct {
 		Op  uint64
 		Now bool
 	}
-	// FreeVM ends COLO on this host, so that QEMU runs without its peer; result VMFreed. Again says
+	// FreeQEMU ends COLO on this host, so that QEMU runs without its peer; result QEMUFreed. Again says
 	// that the last attempt with this QEMU did not succeed.
-	FreeVM struct {
+	FreeQEMU struct {
 		Op    uint64
 		Again bool
 	}
@@ -230,9 +230,9 @@ func (Note) isAction()             {}
 func (Fault) isAction()            {}
 func (ReadRecord) isAction()       {}
 func (Swap) isAction()             {}
-func (FindVM) isAction()           {}
-func (LaunchVM) isAction()         {}
-func (EndVM) isAction()            {}
+func (FindQEMU) isAction()         {}
+func (LaunchQEMU) isAction()       {}
+func (EndQEMU) isAction()          {}
 func (PowerDown) isAction()        {}
 func (PauseVM) isAction()          {}
 func (ContVM) isAction()           {}
@@ -244,8 +244,8 @@ func (Choose) isAction()           {}
 func (Fence) isAction()            {}
 func (Maintained) isAction()       {}
 func (Inherit) isAction()          {}
-func (CheckVM) isAction()          {}
-func (FreeVM) isAction()           {}
+func (CheckQEMU) isAction()        {}
+func (FreeQEMU) isAction()         {}
 func (CutSession) isAction()       {}
 func (Copy) isAction()             {}
 func (Trigger) isAction()          {}

@@ -140,12 +140,12 @@ func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
 		advance(c.at)
 		step(c.cause)
 		step(Held{N: m.ckpt.n})
-		step(VMStopped{VM: 1})
+		step(VMStopped{QEMU: 1})
 		if c.during != nil {
 			step(c.during)
 		}
 		advance(c.at + 60*ms)
-		step(VMResumed{VM: 1})
+		step(VMResumed{QEMU: 1})
 		step(Covered{N: m.ckpt.n})
 		advance(c.at + 80*ms)
 		if begun != 1 {

@@ -62,7 +62,7 @@ func TestSlowPartIsToldByItsCause(t *testing.T) {
 func TestRefusedImageIsToldByItsCause(t *testing.T) {
 	for _, w := range listWordings("must-keep-image", CannotKeep) {
 		s := newStory(t)
-		s.play("start a", "start b", "hold b LaunchVM", "pass 1s")
+		s.play("start a", "start b", "hold b LaunchQEMU", "pass 1s")
 		a := s.node("a").m
 		s.receive("a", "b", "refused", w.cause, fields{"reason": w.text})
 		for wait := 0; wait < 60 && a.State() != Syncing; wait++ {
@@ -79,7 +79,7 @@ func TestRefusedImageIsToldByItsCause(t *testing.T) {
 func TestDrainedRefusalIsToldByItsCause(t *testing.T) {
 	for _, w := range listWordings("drained", ExplainDrained("b")) {
 		s := newStory(t)
-		s.play("protected", "hold b ReadRecord", "event a VMHung Slow=true", "settle")
+		s.play("protected", "hold b ReadRecord", "event a QEMUHung Slow=true", "settle")
 		s.receive("a", "b", "refused", w.cause, fields{"reason": w.text})
 		a := s.node("a").m
 		if waits := a.State() == Protected && a.remedy.offer.fault != noFault; waits != w.isMeant {
@@ -118,7 +118,7 @@ func TestStartFailureIsNotToldByWords(t *testing.T) {
 // A host that may have released output keeps the VM, whatever the error of the data path says.
 func TestOutputIsNotToldByWords(t *testing.T) {
 	s := newStory(t)
-	s.play("protected", "hold b Speak", "event a VMDied", "settle")
+	s.play("protected", "hold b Speak", "event a QEMUDied", "settle")
 	b := s.node("b")
 	if b.m.promoting.rival.node != "a" {
 		t.Fatalf("b is %v, and would not give way at all", b.m.State())
@@ -146,7 +146,7 @@ func TestFailedStartHasItsCause(t *testing.T) {
 		s := newStory(t)
 		a := s.node("a")
 		a.launchCause = launch
-		if s.play("fail a LaunchVM no", "start a", "settle"); a.m.Cause() != want {
+		if s.play("fail a LaunchQEMU no", "start a", "settle"); a.m.Cause() != want {
 			t.Errorf("after a launch with the cause %q, the cause is %q", launch, a.m.Cause())
 		}
 		if s.play("pass 10s"); a.m.State() != Solo || a.m.Cause() != CauseOther {

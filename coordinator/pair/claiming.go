@@ -139,7 +139,7 @@ func (st *claimingState) handleQEMULoss(why string) {
 	m := st.m
 	switch {
 	case st.waits:
-		m.peers.send(st.node, PeerVMDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
+		m.peers.send(st.node, PeerQEMUDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
 		m.toFenced("QEMU on this host is lost: " + why)
 	case m.qemu.id != 0:
 		m.endQEMU()
@@ -228,14 +228,14 @@ func (st *claimingState) handleEvent(ev Event) {
 		if ev.peer == st.node {
 			st.stopWaiting()
 		}
-	case VMFreed:
+	case QEMUFreed:
 		if ev.Err != "" {
 			m.out.warn("the copy on this host is lost: " + ev.Err)
 			st.handleQEMULoss(ev.Err)
 			return
 		}
 		st.stopWaiting()
-	case VMDied:
+	case QEMUDied:
 		m.qemu.freeing = 0
 		st.handleQEMULoss(ev.Reason)
 	case VMShutdown:
@@ -326,7 +326,7 @@ func (st *claimingState) finish() {
 // has lost its QEMU.
 func (st *claimingState) canGiveBack() bool {
 	s := st.m.peers.lastStatus(st.node)
-	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasVM && st.m.qemu.id == 0
+	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasQEMU && st.m.qemu.id == 0
 }
 
 // giveBack writes the host that handed over back into the record. No output has left this host.

@@ -36,7 +36,7 @@ func (m *Machine) explainHeldTakeover() string {
 // operator's choice. It no longer does once it was chosen, even if the record does not show that.
 func (m *Machine) isSecondaryWaiting() bool {
 	s := m.peers.lastStatus(m.owner.Record.Standby)
-	isIdle := s != nil && s.HasVM && s.Role != Speaker && s.State != Claiming && s.State != Promoting
+	isIdle := s != nil && s.HasQEMU && s.Role != Speaker && s.State != Claiming && s.State != Promoting
 	return isIdle && m.owner.Record.Speaker == m.cfg.Self && m.doDisksDiffer()
 }
 
@@ -50,7 +50,7 @@ func (m *Machine) followsOtherDisks() bool {
 // operator because the disks differ. In Idle, a restarted colod has found that secondary.
 func (m *Machine) awaitsDiskChoice() bool {
 	primary := m.peers.lastStatus(m.owner.Record.Speaker)
-	isFound := m.state == Idle && m.qemu.isActive() && m.owner.Record.Standby == m.cfg.Self && (primary == nil || !primary.HasVM)
+	isFound := m.state == Idle && m.qemu.isActive() && m.owner.Record.Standby == m.cfg.Self && (primary == nil || !primary.HasQEMU)
 	return m.doDisksDiffer() && (m.secondary.heldTakeover != "" || isFound)
 }
 

@@ -9,18 +9,18 @@ import (
 // host b by itself. An operator can then choose either host.
 func TestDifferingDisksNeedAnOperator(t *testing.T) {
 	const differ = "Damaged Node=b How=64-KiB-differ"
-	died := []string{"event a VMDied", "vm a none", "pass 2s"}
+	died := []string{"event a QEMUDied", "vm a none", "pass 2s"}
 	for name, c := range map[string]struct {
 		lines   []string
 		choices string // the hosts that an operator can choose afterwards
 	}{
 		"QEMU dies":             {died, "ab"},
 		"the host is lost":      {[]string{"cut", "away a", "lose b"}, "b"},
-		"maintenance ends":      {[]string{"event a Ask Op=maintenance On=true", "settle", "event a VMDied", "settle", "event b Ask Op=maintenance"}, "ab"},
+		"maintenance ends":      {[]string{"event a Ask Op=maintenance On=true", "settle", "event a QEMUDied", "settle", "event b Ask Op=maintenance"}, "ab"},
 		"colod restarts on b":   {append(died[:3:3], "start b", "event b "+differ), "ab"},
 		"and a does not answer": {[]string{"cut", "away a", "start b", "event b " + differ}, "b"},
-		"QEMU hangs":            {[]string{"event a VMHung Slow=true"}, ""},
-		"a offers a takeover":   {[]string{"event a Damaged", "event a VMHung Slow=true"}, ""},
+		"QEMU hangs":            {[]string{"event a QEMUHung Slow=true"}, ""},
+		"a offers a takeover":   {[]string{"event a Damaged", "event a QEMUHung Slow=true"}, ""},
 		"clients are cut off":   {[]string{"event b Network", "event a Network Lost=1"}, ""},
 		"both lose power":       {[]string{"cut", "away a", "vm b none", "start b", "event b " + differ}, ""},
 	} {
@@ -40,11 +40,11 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 				t.Errorf("%s: host %s only says %q", name, host, reason)
 			}
 			s.play("event b Ask Op=failover", "event a Ask Op=start", "event b Ask Op=start", "pass 2s")
-			if s.recs[""].Standby != "b" || !s.node("b").m.HasVM() {
+			if s.recs[""].Standby != "b" || !s.node("b").m.HasQEMU() {
 				t.Errorf("%s: a command without --force has chosen:\n%s", name, s.out.String())
 			}
 			s.play(map[string]string{"a": "event a Ask Op=start Force=true", "b": "event b Ask Op=force"}[host], "pass 5s")
-			if m := s.node(host).m; s.recs[""].Speaker != host || m.Role() != Speaker || !m.HasVM() {
+			if m := s.node(host).m; s.recs[""].Speaker != host || m.Role() != Speaker || !m.HasQEMU() {
 				t.Errorf("%s: host %s cannot be chosen:\n%s", name, host, s.out.String())
 			}
 		}
@@ -56,7 +56,7 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 func TestChoiceBesideAHungPrimary(t *testing.T) {
 	const differ = "Damaged Node=b How=64-KiB-differ"
 	s := newStory(t)
-	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a VMHung Slow=true", "pass 1m")
+	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a QEMUHung Slow=true", "pass 1m")
 	if !strings.Contains(s.out.String(), "colod failover g --force on host b") {
 		t.Errorf("nobody is told:\n%s", s.out.String())
 	}
@@ -73,7 +73,7 @@ func TestChoiceBesideAHungPrimary(t *testing.T) {
 func TestOnlyOneChoiceOfDisks(t *testing.T) {
 	const differ = "Damaged Node=b How=64-KiB-differ"
 	s := newStory(t)
-	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a VMDied", "vm a none", "pass 2s")
+	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a QEMUDied", "vm a none", "pass 2s")
 	s.play("away b", "event b Ask Op=force", "pass 20s", "event b Ask Op=force", "pass 2s")
 	if !s.node("b").m.Forced() {
 		t.Fatalf("host b does not serve:\n%s", s.out.String())

@@ -185,8 +185,8 @@ func (o Outcome) String() string {
 // Events of QEMU. The field VM identifies the QEMU process: it is the Op number of the action that
 // launched or found the process. So late events of an earlier QEMU can be recognised.
 type (
-	// VMFound is the result of FindVM.
-	VMFound struct {
+	// QEMUFound is the result of FindQEMU.
+	QEMUFound struct {
 		Op    uint64
 		Found bool
 		// Paused says that somebody has paused the VM.
@@ -200,24 +200,24 @@ type (
 		// colod. The VM was released, or was about to be adopted.
 		Outside bool
 	}
-	// VMLaunched is the result of LaunchVM. Outside says that the VM ran here without colod. If Err
+	// QEMULaunched is the result of LaunchQEMU. Outside says that the VM ran here without colod. If Err
 	// is set, it still does.
-	VMLaunched struct {
+	QEMULaunched struct {
 		Op      uint64
 		Err     string
 		Outside bool
 		Cause   Cause // of Err; "" counts as CauseOther
 	}
-	// VMDied says that the QEMU process has ended, or that its monitor is gone for good.
-	VMDied struct {
-		VM     uint64
+	// QEMUDied says that the QEMU process has ended, or that its monitor is gone for good.
+	QEMUDied struct {
+		QEMU   uint64
 		Reason string
 	}
 	// VMShutdown is QEMU's SHUTDOWN event. Planned says that the guest operating system or an
 	// operator asked for the shutdown. Stays says that QEMU remains afterwards, paused (QEMU's
 	// -no-shutdown). Whoever started that QEMU may then reset it, which reboots the VM.
 	VMShutdown struct {
-		VM      uint64
+		QEMU    uint64
 		Planned bool
 		Reason  string
 		Stays   bool
@@ -225,42 +225,42 @@ type (
 	// VMStopped and VMResumed are QEMU's STOP and RESUME with their time on
 	// the host's wall clock, which is only passed on.
 	VMStopped struct {
-		VM uint64
-		At time.Time
+		QEMU uint64
+		At   time.Time
 	}
 	VMResumed struct {
-		VM uint64
-		At time.Time
+		QEMU uint64
+		At   time.Time
 	}
 	// VMSuspended is QEMU's SUSPEND, and VMWoken its WAKEUP: the VM has suspended itself to RAM,
 	// and runs again. No STOP or RESUME comes with them.
-	VMSuspended struct{ VM uint64 }
-	VMWoken     struct{ VM uint64 }
+	VMSuspended struct{ QEMU uint64 }
+	VMWoken     struct{ QEMU uint64 }
 	// GuestReset is QEMU's RESET: the guest operating system or somebody else has restarted the VM
 	// within the same QEMU.
 	GuestReset struct {
-		VM     uint64
+		QEMU   uint64
 		Reason string
 	}
 	// GuestCrashed says that the guest operating system has crashed, or hangs. QEMU keeps running.
 	GuestCrashed struct {
-		VM   uint64
+		QEMU uint64
 		Kind CrashKind
 	}
-	// VMHung says that the copy on this host is of less use than the other copy, although nobody
+	// QEMUHung says that the copy on this host is of less use than the other copy, although nobody
 	// paused it: QEMU hangs, the VM is paused at a disk error, or its image has failed a write.
 	// Reason says which, in a full sentence. Slow says that QEMU only does not answer, and may
 	// answer again. Disk says that QEMU only waits for the other host's disk, so the useless copy
 	// is the one on that host.
-	VMHung struct {
-		VM     uint64
+	QEMUHung struct {
+		QEMU   uint64
 		Reason string
 		Slow   bool
 		Disk   bool
 	}
 	// HeldBack says that a part of a host makes the VM wait far longer than a healthy part would.
 	HeldBack struct {
-		VM     uint64
+		QEMU   uint64
 		By     Culprit
 		Reason string
 		// IsSilent says that the other host's part does not answer at all.
@@ -268,11 +268,11 @@ type (
 		// IsOvertaken says that the secondary answers clients before the primary on this host does.
 		IsOvertaken bool
 	}
-	// VMMigration is QEMU's MIGRATION event for a migration that colod did not start. The copy that
+	// QEMUMigration is QEMU's MIGRATION event for a migration that colod did not start. The copy that
 	// protects the VM is not reported. Status is QEMU's, such as setup, active, completed, failed,
 	// cancelled.
-	VMMigration struct {
-		VM     uint64
+	QEMUMigration struct {
+		QEMU   uint64
 		Status string
 	}
 	// Saving says that the VM's memory is about to be saved for a snapshot (On), or that the saving
@@ -283,25 +283,25 @@ type (
 	CopyMoved struct{ Session string }
 	// COLOExit is QEMU's COLO_EXIT.
 	COLOExit struct {
-		VM     uint64
+		QEMU   uint64
 		Reason string
 	}
-	// VMChecked is the result of CheckVM.
-	VMChecked struct {
+	// QEMUChecked is the result of CheckQEMU.
+	QEMUChecked struct {
 		Op    uint64
 		Err   string
 		State string // QEMU's run state, such as running or paused
 	}
-	// VMFreed is the result of FreeVM. Lost says that this copy of the VM is known to be gone, so
+	// QEMUFreed is the result of FreeQEMU. Lost says that this copy of the VM is known to be gone, so
 	// that another attempt is of no use. Without Lost, an error may only mean that QEMU, or
 	// something that it waits for, is slow.
-	VMFreed struct {
+	QEMUFreed struct {
 		Op   uint64
 		Err  string
 		Lost bool
 	}
-	// VMGone is the result of EndVM.
-	VMGone struct {
+	// QEMUGone is the result of EndQEMU.
+	QEMUGone struct {
 		Op  uint64
 		Err string
 	}
@@ -456,9 +456,9 @@ func (Quit) isEvent()          {}
 func (Ask) isEvent()           {}
 func (RecordRead) isEvent()    {}
 func (Swapped) isEvent()       {}
-func (VMFound) isEvent()       {}
-func (VMLaunched) isEvent()    {}
-func (VMDied) isEvent()        {}
+func (QEMUFound) isEvent()     {}
+func (QEMULaunched) isEvent()  {}
+func (QEMUDied) isEvent()      {}
 func (VMShutdown) isEvent()    {}
 func (VMStopped) isEvent()     {}
 func (VMResumed) isEvent()     {}
@@ -466,8 +466,8 @@ func (VMSuspended) isEvent()   {}
 func (VMWoken) isEvent()       {}
 func (GuestReset) isEvent()    {}
 func (GuestCrashed) isEvent()  {}
-func (VMHung) isEvent()        {}
-func (VMMigration) isEvent()   {}
+func (QEMUHung) isEvent()      {}
+func (QEMUMigration) isEvent() {}
 func (ArbiterMoved) isEvent()  {}
 func (Saving) isEvent()        {}
 func (CopyMoved) isEvent()     {}
@@ -481,9 +481,9 @@ func (Network) isEvent()       {}
 func (Chosen) isEvent()        {}
 func (FencedNode) isEvent()    {}
 func (COLOExit) isEvent()      {}
-func (VMChecked) isEvent()     {}
-func (VMFreed) isEvent()       {}
-func (VMGone) isEvent()        {}
+func (QEMUChecked) isEvent()   {}
+func (QEMUFreed) isEvent()     {}
+func (QEMUGone) isEvent()      {}
 func (Copied) isEvent()        {}
 func (Triggered) isEvent()     {}
 func (Muted) isEvent()         {}

@@ -35,14 +35,14 @@ func (m *Machine) stepFenced(ev Event) {
 			m.clock.set(timerRetry, m.cfg.RetryMin)
 			return
 		}
-	case VMGone:
+	case QEMUGone:
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endQEMU()
 			return
 		}
 		m.fence.gone = true
-	case VMDied:
+	case QEMUDied:
 		m.sendStatus() // the primary may wait for the waiver
 		return
 	case expired:

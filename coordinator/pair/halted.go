@@ -22,7 +22,7 @@ const (
 
 // halting is what is known of a VM that QEMU may have paused without being asked.
 type halting struct {
-	asking uint64 // operation of the CheckVM that asks for the run state; 0 = none
+	asking uint64 // operation of the CheckQEMU that asks for the run state; 0 = none
 	why    string // what paused the VM; "" = an operator, or it is not known
 	paused bool   // QEMU's run state shows an operator's pause
 }
@@ -43,11 +43,11 @@ func (m *Machine) askRunState() {
 		return
 	}
 	m.qemu.halt.asking = m.out.newOp()
-	m.out.emit(CheckVM{Op: m.qemu.halt.asking, Now: true})
+	m.out.emit(CheckQEMU{Op: m.qemu.halt.asking, Now: true})
 }
 
 // handleRunState handles QEMU's answer to askRunState.
-func (m *Machine) handleRunState(ev VMChecked) {
+func (m *Machine) handleRunState(ev QEMUChecked) {
 	switch {
 	case m.qemu.ending != 0 || m.role != Speaker:
 	case ev.Err != "":

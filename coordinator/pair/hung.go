@@ -4,7 +4,7 @@ package pair
 // does not answer, a disk has failed, KVM cannot run the VM, or the secondary sends no output. The
 // remedy depends on the role, and on whether another copy can continue.
 //
-// The event VMHung has three cases: QEMU waits for the other host's disk (Disk), QEMU does not
+// The event QEMUHung has three cases: QEMU waits for the other host's disk (Disk), QEMU does not
 // answer (Slow), or the local copy is broken, as by a failed disk (neither). timerGrace is set
 // while the VM is being shut down, which ends QEMU anyway. remedy.go gives a secondary up ("drops"
 // it), or offers it a takeover.
@@ -12,7 +12,7 @@ package pair
 // Terms and names from other files:
 //   - m.partner is the host of the other copy.
 //   - m.qemu.ending is not 0 while QEMU is being ended.
-//   - handOver asks the other host to take over, and handleLostVM starts the VM again here.
+//   - handOver asks the other host to take over, and handleLostQEMU starts the VM again here.
 //   - To claim is to try to write this host alone into the ownership record (claiming.go).
 //     Released, in a claim or a promotion, says that this host was the primary, and releases the
 //     output that it holds.
@@ -22,7 +22,7 @@ package pair
 
 // handleHungQEMU handles the driver's report that the local QEMU is of no use any more, although
 // nobody paused it.
-func (m *Machine) handleHungQEMU(ev VMHung) {
+func (m *Machine) handleHungQEMU(ev QEMUHung) {
 	switch {
 	case ev.Disk:
 		m.dropSickSecondary(HeldBack{By: OtherDisk, Reason: ev.Reason, IsSilent: true})
@@ -103,7 +103,7 @@ func (m *Machine) endUselessQEMU(reason string) {
 	switch m.state {
 	case Protected, Checkpointing:
 		if m.role == Secondary {
-			m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
+			m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
 			m.toFenced(reason)
 			return
 		}
@@ -114,7 +114,7 @@ func (m *Machine) endUselessQEMU(reason string) {
 		m.handOver(reason, reason)
 	case Syncing:
 		if m.role == Secondary {
-			m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
+			m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(reason)})
 			m.toFenced(reason)
 			return
 		}
@@ -126,11 +126,11 @@ func (m *Machine) endUselessQEMU(reason string) {
 		}
 		m.peers.send(m.partner, Abort{Session: m.session, Reason: clip(reason)})
 		m.cutSession()
-		m.handleLostVM(reason)
+		m.handleLostQEMU(reason)
 	case Solo:
 		// A new QEMU is launched only once the hung QEMU is gone for certain.
 		m.endQEMU()
-		m.handleLostVM(reason)
+		m.handleLostQEMU(reason)
 	case Switching:
 		m.out.warn(reason)
 	}

@@ -68,9 +68,9 @@ func (st *idleState) handleEvent(ev Event) {
 		st.wait, st.startedAt = waitFacts, m.clock.now
 		m.readRecord()
 		m.qemu.finding = m.out.newOp()
-		m.out.emit(FindVM{Op: m.qemu.finding})
+		m.out.emit(FindQEMU{Op: m.qemu.finding})
 		return
-	case RecordRead, VMFound:
+	case RecordRead, QEMUFound:
 		if r, ok := ev.(RecordRead); ok && r.Err != "" {
 			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
@@ -83,7 +83,7 @@ func (st *idleState) handleEvent(ev Event) {
 			m.clock.set(timerRetry, m.cfg.RecordPoll)
 			return
 		}
-	case VMGone:
+	case QEMUGone:
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endQEMU()
@@ -109,7 +109,7 @@ func (st *idleState) handleEvent(ev Event) {
 		}
 	case PeerUp:
 		st.remindIfSecondary()
-	case VMDied, PeerDown:
+	case QEMUDied, PeerDown:
 	default:
 		return
 	}
@@ -126,14 +126,14 @@ func (st *idleState) remindSecondary(session string) {
 		// An operator asked for this takeover, so maintenance does not hold it back.
 		m.peers.send(to, HandOver{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
 	default:
-		m.peers.send(to, PeerVMDied{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
+		m.peers.send(to, PeerQEMUDied{Session: session, Generation: m.owner.Record.Generation, Reason: clip(m.reason)})
 	}
 }
 
 // remindIfSecondary calls remindSecondary if the host that the record names as secondary reports
 // that it still runs a secondary.
 func (st *idleState) remindIfSecondary() {
-	if s := st.m.peers.lastStatus(st.m.owner.Record.Standby); s != nil && s.HasVM && s.Role == Secondary {
+	if s := st.m.peers.lastStatus(st.m.owner.Record.Standby); s != nil && s.HasQEMU && s.Role == Secondary {
 		st.remindSecondary(s.Session)
 	}
 }
@@ -300,7 +300,7 @@ func (st *idleState) shouldAwaitStatuses() bool {
 func (st *idleState) chooseAsSecondary() {
 	m := st.m
 	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
-		if p.HasVM {
+		if p.HasQEMU {
 			m.toFenced("the VM runs on host " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
 			return
 		}
@@ -339,7 +339,7 @@ func (st *idleState) handleTimeout() {
 		st.wait, st.statusMissed = waitFacts, true
 		st.chooseState()
 	case waitTakeover:
-		if s := m.peers.lastStatus(m.owner.OtherCopy()); s != nil && s.HasVM {
+		if s := m.peers.lastStatus(m.owner.OtherCopy()); s != nil && s.HasQEMU {
 			// The other host has the only copy. A slow host, or a slow path from it to the witness,
 			// is no reason to boot the VM again.
 			st.remindIfSecondary()
@@ -370,7 +370,7 @@ func (m *Machine) toWaiting(reason string) {
 }
 
 // awaitTakeover ends the session, blocks the VM's output and calls toWaiting. The caller has
-// already sent PeerVMDied or HandOver.
+// already sent PeerQEMUDied or HandOver.
 func (m *Machine) awaitTakeover(reason string) {
 	m.cutSession()
 	m.mute()
@@ -391,7 +391,7 @@ func (st *idleState) retryStart() {
 // to run the VM, or an operator decides.
 func (st *idleState) awaitNewPrimary() {
 	m := st.m
-	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasVM && m.peers.isServing(*s) {
+	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasQEMU && m.peers.isServing(*s) {
 		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
 		return
 	}

@@ -31,10 +31,10 @@ type localQEMU struct {
 }
 
 // isActive reports whether there is a QEMU that is not being ended.
-func (vm *localQEMU) isActive() bool { return vm.id != 0 && vm.ending == 0 }
+func (qemu *localQEMU) isActive() bool { return qemu.id != 0 && qemu.ending == 0 }
 
 // isGone reports whether there is no QEMU, and none is being launched or ended.
-func (vm *localQEMU) isGone() bool { return vm.id == 0 && vm.ending == 0 && vm.launching == 0 }
+func (qemu *localQEMU) isGone() bool { return qemu.id == 0 && qemu.ending == 0 && qemu.launching == 0 }
 
 // longAge is reported as the age of a VM whose start time is unknown. Such a VM then counts as
 // older than one that has just booted, which matters if two hosts run it (see yieldToStranger).
@@ -45,57 +45,57 @@ const longAge = 24 * time.Hour
 const slowReportGap = 10 * time.Second
 
 // check asks QEMU's monitor for a sign of life.
-func (vm *localQEMU) check() {
-	vm.checking = vm.out.newOp()
-	vm.out.emit(CheckVM{Op: vm.checking})
+func (qemu *localQEMU) check() {
+	qemu.checking = qemu.out.newOp()
+	qemu.out.emit(CheckQEMU{Op: qemu.checking})
 }
 
 // free ends COLO on this host, so that QEMU runs without its peer.
-func (vm *localQEMU) free() {
-	vm.clock.clear(timerFree)
-	vm.freeing = vm.out.newOp()
-	vm.out.emit(FreeVM{Op: vm.freeing, Again: vm.slow.tries > 0})
+func (qemu *localQEMU) free() {
+	qemu.clock.clear(timerFree)
+	qemu.freeing = qemu.out.newOp()
+	qemu.out.emit(FreeQEMU{Op: qemu.freeing, Again: qemu.slow.tries > 0})
 }
 
 // isBeingFreed reports whether QEMU has yet to leave COLO.
-func (vm *localQEMU) isBeingFreed() bool { return vm.freeing != 0 || vm.clock.isSet(timerFree) }
+func (qemu *localQEMU) isBeingFreed() bool { return qemu.freeing != 0 || qemu.clock.isSet(timerFree) }
 
 // clearSlowness forgets that QEMU did not answer.
-func (vm *localQEMU) clearSlowness() {
-	vm.slow = slowness{}
-	vm.clock.clear(timerFree)
+func (qemu *localQEMU) clearSlowness() {
+	qemu.slow = slowness{}
+	qemu.clock.clear(timerFree)
 }
 
 // warnSlow warns once each time that QEMU stops answering. The driver repeats its report every few
 // seconds.
-func (vm *localQEMU) warnSlow(text string) {
-	if vm.slowAt == 0 || vm.clock.now-vm.slowAt > slowReportGap {
-		vm.out.warn(text)
+func (qemu *localQEMU) warnSlow(text string) {
+	if qemu.slowAt == 0 || qemu.clock.now-qemu.slowAt > slowReportGap {
+		qemu.out.warn(text)
 	}
-	vm.slowAt = max(vm.clock.now, 1) // 0 means never
+	qemu.slowAt = max(qemu.clock.now, 1) // 0 means never
 }
 
 // resume resumes the paused VM.
-func (vm *localQEMU) resume() {
-	vm.resumeWhenFreed = false
-	vm.resuming = vm.out.newOp()
-	vm.out.emit(ContVM{Op: vm.resuming})
+func (qemu *localQEMU) resume() {
+	qemu.resumeWhenFreed = false
+	qemu.resuming = qemu.out.newOp()
+	qemu.out.emit(ContVM{Op: qemu.resuming})
 }
 
 // clearHalt forgets why the VM was paused, because it runs again or has a new QEMU.
-func (vm *localQEMU) clearHalt() {
-	vm.halt = halting{}
-	vm.clock.clear(timerHalt)
+func (qemu *localQEMU) clearHalt() {
+	qemu.halt = halting{}
+	qemu.clock.clear(timerHalt)
 }
 
 // age returns how long the VM has run here since its cold start. It is 0 without a QEMU, and on a
 // secondary.
-func (vm *localQEMU) age(role Role) time.Duration {
+func (qemu *localQEMU) age(role Role) time.Duration {
 	switch {
-	case vm.id == 0 || role == Secondary:
+	case qemu.id == 0 || role == Secondary:
 		return 0
-	case vm.coldStartAt == 0:
+	case qemu.coldStartAt == 0:
 		return longAge
 	}
-	return max(vm.clock.now-vm.coldStartAt, time.Millisecond)
+	return max(qemu.clock.now-qemu.coldStartAt, time.Millisecond)
 }

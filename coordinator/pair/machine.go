@@ -174,8 +174,8 @@ func (m *Machine) Arbiter() string { return m.owner.Arbiter }
 // Session is the present session, or "".
 func (m *Machine) Session() string { return m.session }
 
-// HasVM reports whether a QEMU of this VM runs on this host.
-func (m *Machine) HasVM() bool { return m.qemu.id != 0 }
+// HasQEMU reports whether a QEMU of this VM runs on this host.
+func (m *Machine) HasQEMU() bool { return m.qemu.id != 0 }
 
 // Deadline is the time of the next Tick that matters; 0 = none.
 func (m *Machine) Deadline() time.Duration { return m.clock.nextDeadline() }
@@ -366,7 +366,7 @@ func (m *Machine) launchQEMU(incoming bool) {
 	m.path.muted = false // the data path will have a role
 	m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, false
 	m.requests.answer(OpPause, "QEMU is started again")
-	a := LaunchVM{Op: m.qemu.launching, Incoming: incoming, Chosen: m.disks.Forced && !incoming}
+	a := LaunchQEMU{Op: m.qemu.launching, Incoming: incoming, Chosen: m.disks.Forced && !incoming}
 	if incoming {
 		a.Session, m.qemu.coldStartAt = m.session, 0
 	} else {
@@ -380,7 +380,7 @@ func (m *Machine) launchQEMU(incoming bool) {
 func (m *Machine) endQEMU() {
 	m.qemu.clearSlowness()
 	m.qemu.ending = m.out.newOp()
-	m.out.emit(EndVM{Op: m.qemu.ending, LetGo: m.stopped.isReleasingQEMU()})
+	m.out.emit(EndQEMU{Op: m.qemu.ending, LetGo: m.stopped.isReleasingQEMU()})
 }
 
 // mute blocks the VM's output, or connects the VM directly to its network if it is being released

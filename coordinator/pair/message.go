@@ -38,7 +38,7 @@ type (
 		State      State  `json:"state"`
 		Role       Role   `json:"role"`
 		Generation uint64 `json:"generation"` // of the record the sender knows
-		HasVM      bool   `json:"has_vm"`
+		HasQEMU    bool   `json:"has_vm"`
 		Ready      bool   `json:"ready"`            // would prepare a secondary
 		Paused     bool   `json:"paused,omitempty"` // an operator has paused the VM
 		Session    string `json:"session,omitempty"`
@@ -168,8 +168,8 @@ type (
 		Session string `json:"session"`
 		Reason  string `json:"reason"`
 	}
-	// PeerVMDied says that the sender's QEMU is gone, although nobody asked for a shutdown.
-	PeerVMDied struct {
+	// PeerQEMUDied says that the sender's QEMU is gone, although nobody asked for a shutdown.
+	PeerQEMUDied struct {
 		Session    string `json:"session"`
 		Generation uint64 `json:"generation"`
 		Reason     string `json:"reason"`
@@ -221,18 +221,18 @@ type (
 )
 
 // Kinds on the wire.
-func (Status) Kind() string     { return "status" }
-func (Prepare) Kind() string    { return "prepare" }
-func (Prepared) Kind() string   { return "prepared" }
-func (Refused) Kind() string    { return "refused" }
-func (Armed) Kind() string      { return "armed" }
-func (Abort) Kind() string      { return "abort" }
-func (PeerVMDied) Kind() string { return "vm-died" }
-func (HandOver) Kind() string   { return "hand-over" }
-func (PeerEnded) Kind() string  { return "ended" }
-func (COLOBroken) Kind() string { return "colo-broken" }
-func (Reply) Kind() string      { return "reply" }
-func (Request) Kind() string    { return "request" }
+func (Status) Kind() string       { return "status" }
+func (Prepare) Kind() string      { return "prepare" }
+func (Prepared) Kind() string     { return "prepared" }
+func (Refused) Kind() string      { return "refused" }
+func (Armed) Kind() string        { return "armed" }
+func (Abort) Kind() string        { return "abort" }
+func (PeerQEMUDied) Kind() string { return "vm-died" }
+func (HandOver) Kind() string     { return "hand-over" }
+func (PeerEnded) Kind() string    { return "ended" }
+func (COLOBroken) Kind() string   { return "colo-broken" }
+func (Reply) Kind() string        { return "reply" }
+func (Request) Kind() string      { return "request" }
 
 // Limits on the fields of a message from another host.
 const (
@@ -353,7 +353,7 @@ func (m Armed) check() error {
 
 func (m Abort) check() error { return errors.Join(checkSession(m.Session), checkReason(m.Reason)) }
 
-func (m PeerVMDied) check() error {
+func (m PeerQEMUDied) check() error {
 	return errors.Join(checkSession(m.Session), checkReason(m.Reason))
 }
 
@@ -404,7 +404,7 @@ func DecodeMessage(kind string, body []byte) (Message, error) {
 	case "abort":
 		return decodeAs[Abort](body)
 	case "vm-died":
-		return decodeAs[PeerVMDied](body)
+		return decodeAs[PeerQEMUDied](body)
 	case "hand-over":
 		return decodeAs[HandOver](body)
 	case "reply":

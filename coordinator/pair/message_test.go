@@ -14,13 +14,13 @@ import (
 
 // samples is one valid message of each kind.
 var samples = []Message{
-	Status{Boot: 1 << 47, State: Checkpointing, Role: Speaker, Generation: 7, HasVM: true, Session: "ab-1", Reason: "protected by host b"},
+	Status{Boot: 1 << 47, State: Checkpointing, Role: Speaker, Generation: 7, HasQEMU: true, Session: "ab-1", Reason: "protected by host b"},
 	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
 	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Speaker: "a", Standby: "b", Reason: "protected"}},
 	Abort{Session: "ab-1", Reason: "link lost"},
-	PeerVMDied{Session: "ab-1", Generation: 8, Reason: "killed"},
+	PeerQEMUDied{Session: "ab-1", Generation: 8, Reason: "killed"},
 	PeerEnded{Generation: 8, Reason: "guest-shutdown"},
 	COLOBroken{Session: "ab-1", Reason: "error"},
 	Request{Op: OpStop, GraceMS: 20000},
@@ -186,25 +186,25 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 3:
 		return Swapped{Op: m.owner.SwapOp, Outcome: SwapUnknown}
 	case 4:
-		return VMFound{Op: m.qemu.finding, Found: arg&1 != 0}
+		return QEMUFound{Op: m.qemu.finding, Found: arg&1 != 0}
 	case 5:
-		return VMLaunched{Op: m.qemu.launching, Err: err}
+		return QEMULaunched{Op: m.qemu.launching, Err: err}
 	case 6:
-		return VMDied{VM: m.qemu.id, Reason: "killed"}
+		return QEMUDied{QEMU: m.qemu.id, Reason: "killed"}
 	case 7:
-		return VMShutdown{VM: m.qemu.id, Planned: arg&1 != 0}
+		return VMShutdown{QEMU: m.qemu.id, Planned: arg&1 != 0}
 	case 8:
-		return VMStopped{VM: m.qemu.id}
+		return VMStopped{QEMU: m.qemu.id}
 	case 9:
-		return VMResumed{VM: m.qemu.id}
+		return VMResumed{QEMU: m.qemu.id}
 	case 10:
-		return COLOExit{VM: m.qemu.id}
+		return COLOExit{QEMU: m.qemu.id}
 	case 11:
-		return VMChecked{Op: m.qemu.checking, Err: err}
+		return QEMUChecked{Op: m.qemu.checking, Err: err}
 	case 12:
-		return VMFreed{Op: m.qemu.freeing, Err: err}
+		return QEMUFreed{Op: m.qemu.freeing, Err: err}
 	case 13:
-		return VMGone{Op: m.qemu.ending, Err: err}
+		return QEMUGone{Op: m.qemu.ending, Err: err}
 	case 14:
 		return Copied{Session: m.session, Err: err}
 	case 15:
@@ -228,7 +228,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 24:
 		return PeerDown{Peer: peer, Reason: "silent"}
 	case 25:
-		return Received{From: peer, Msg: Status{Boot: uint64(arg & 1), State: State(1 + arg%10), HasVM: arg&16 != 0, Ready: arg&32 != 0, Generation: rec.Generation}}
+		return Received{From: peer, Msg: Status{Boot: uint64(arg & 1), State: State(1 + arg%10), HasQEMU: arg&16 != 0, Ready: arg&32 != 0, Generation: rec.Generation}}
 	case 26:
 		return Received{From: peer, Msg: Prepare{Session: "s-1", Generation: 1 + uint64(arg)}}
 	case 27:
@@ -238,7 +238,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 29:
 		return Received{From: peer, Msg: Abort{Session: m.session}}
 	case 30:
-		return Received{From: peer, Msg: PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation}}
+		return Received{From: peer, Msg: PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation}}
 	case 31:
 		return Received{From: peer, Msg: PeerEnded{Generation: m.owner.Record.Generation}}
 	case 32:
@@ -253,16 +253,16 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 35:
 		return Received{From: peer, Msg: HandOver{Session: m.session, Generation: m.owner.Record.Generation}}
 	case 36:
-		return VMHung{VM: m.qemu.id, Reason: "no CPU time", Disk: arg&1 != 0}
+		return QEMUHung{QEMU: m.qemu.id, Reason: "no CPU time", Disk: arg&1 != 0}
 	case 37:
 		if arg&1 != 0 {
-			return HeldBack{VM: m.qemu.id, By: Culprit(arg >> 1 % 3), Reason: "slow", IsSilent: arg&8 != 0, IsOvertaken: arg&16 != 0}
+			return HeldBack{QEMU: m.qemu.id, By: Culprit(arg >> 1 % 3), Reason: "slow", IsSilent: arg&8 != 0, IsOvertaken: arg&16 != 0}
 		}
 		return SecondaryDeaf{Reason: "silent"}
 	case 38:
-		return GuestReset{VM: m.qemu.id, Reason: "guest-reset"}
+		return GuestReset{QEMU: m.qemu.id, Reason: "guest-reset"}
 	case 39:
-		return VMMigration{VM: m.qemu.id, Status: []string{"setup", "completed", "failed"}[arg%3]}
+		return QEMUMigration{QEMU: m.qemu.id, Status: []string{"setup", "completed", "failed"}[arg%3]}
 	case 40:
 		if arg&2 != 0 {
 			return VMPaused{Op: m.qemu.pausing, Err: err}

@@ -16,9 +16,9 @@ type namesakes struct{ m *Machine }
 // machine by this host's name. It reports whether it did.
 func (n namesakes) yield() bool {
 	m := n.m
-	hasOrWantsVM := m.qemu.isActive() || m.state == Claiming || m.state == Promoting
+	hasOrWantsQEMU := m.qemu.isActive() || m.state == Claiming || m.state == Promoting
 	hasGivenUp := m.state == Fenced || m.state == Stopped || m.state == Standby
-	if !hasOrWantsVM || hasGivenUp || m.claiming.overrulesRecord() ||
+	if !hasOrWantsQEMU || hasGivenUp || m.claiming.overrulesRecord() ||
 		!m.cfg.Identity.NamesAnotherMachine(m.qemu.id != 0) {
 		return false
 	}

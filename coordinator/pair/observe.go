@@ -64,7 +64,7 @@ func (m *Machine) observe(ev Event) bool {
 		return m.observeRead(ev) && !m.namesakes.yield()
 	case Swapped:
 		return m.observeSwap(ev) && !m.namesakes.yield()
-	case VMFound, VMLaunched, VMChecked, VMFreed, VMGone:
+	case QEMUFound, QEMULaunched, QEMUChecked, QEMUFreed, QEMUGone:
 		return m.observeQEMUResult(ev)
 	case VMPaused, VMContinued, VMReset:
 		m.observeControlResult(ev)

@@ -18,36 +18,36 @@ import "colod/coordinator/pair/internal/coldstart"
 //     are set while colod waits for that reset (awaitReset in pause.go).
 //   - HeldBack is the driver's verdict that a slow part of either host makes the VM wait.
 //   - m.qemu.unmanaged says that a QEMU runs the VM here without colod, as after a release.
-//     VMFound.Outside reports such a QEMU.
+//     QEMUFound.Outside reports such a QEMU.
 
 // findQEMUID returns the ID of the QEMU that an event comes from. ok is false for all other events,
 // including the results of actions.
 func findQEMUID(ev Event) (id uint64, ok bool) {
 	switch ev := ev.(type) {
-	case VMDied:
-		return ev.VM, true
+	case QEMUDied:
+		return ev.QEMU, true
 	case VMShutdown:
-		return ev.VM, true
-	case VMHung:
-		return ev.VM, true
+		return ev.QEMU, true
+	case QEMUHung:
+		return ev.QEMU, true
 	case HeldBack:
-		return ev.VM, true
-	case VMMigration:
-		return ev.VM, true
+		return ev.QEMU, true
+	case QEMUMigration:
+		return ev.QEMU, true
 	case VMStopped:
-		return ev.VM, true
+		return ev.QEMU, true
 	case VMResumed:
-		return ev.VM, true
+		return ev.QEMU, true
 	case VMSuspended:
-		return ev.VM, true
+		return ev.QEMU, true
 	case VMWoken:
-		return ev.VM, true
+		return ev.QEMU, true
 	case GuestReset:
-		return ev.VM, true
+		return ev.QEMU, true
 	case GuestCrashed:
-		return ev.VM, true
+		return ev.QEMU, true
 	case COLOExit:
-		return ev.VM, true
+		return ev.QEMU, true
 	}
 	return 0, false
 }
@@ -63,22 +63,22 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 		return true
 	case VMShutdown:
 		return !m.awaitReset(ev) // the power-off may be the first half of a reboot
-	case VMDied:
+	case QEMUDied:
 		m.qemu.id = 0
 		m.qemu.clearSlowness()
-		if m.qemu.poweredOff.VM == ev.VM {
-			m.finishPowerOff() // the state's handler gets VMDied as well
+		if m.qemu.poweredOff.QEMU == ev.QEMU {
+			m.finishPowerOff() // the state's handler gets QEMUDied as well
 		}
 		if !m.clock.isSet(timerGrace) || m.role != Speaker {
 			return true
 		}
 		// The VM was asked to shut down, so this is its planned end, whatever QEMU reported.
 		m.stopVM("ended by an operator; QEMU ended: " + ev.Reason)
-	case VMHung:
+	case QEMUHung:
 		m.handleHungQEMU(ev)
 	case HeldBack:
 		m.handleHeldBack(ev)
-	case VMMigration:
+	case QEMUMigration:
 		m.followMigration(ev)
 	case VMSuspended:
 		if m.role == Speaker {
@@ -102,7 +102,7 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 // freeing it from COLO. It reports whether the state's handler is to see the result.
 func (m *Machine) observeQEMUResult(ev Event) bool {
 	switch ev := ev.(type) {
-	case VMFound:
+	case QEMUFound:
 		if !takeResult(&m.qemu.finding, ev.Op) {
 			return false
 		}
@@ -119,7 +119,7 @@ func (m *Machine) observeQEMUResult(ev Event) bool {
 			}
 		}
 		m.sendStatus() // until now this host reported that it may have a QEMU
-	case VMLaunched:
+	case QEMULaunched:
 		if !takeResult(&m.qemu.launching, ev.Op) {
 			return false
 		}
@@ -135,19 +135,19 @@ func (m *Machine) observeQEMUResult(ev Event) bool {
 				m.qemu.coldStartAt = 0
 			}
 		}
-	case VMChecked:
+	case QEMUChecked:
 		if takeResult(&m.qemu.halt.asking, ev.Op) {
 			m.handleRunState(ev)
 			return false
 		}
 		return takeResult(&m.qemu.checking, ev.Op)
-	case VMFreed:
+	case QEMUFreed:
 		if !takeResult(&m.qemu.freeing, ev.Op) {
 			return false
 		}
 		// Try again unless the copy is known to be lost. Also try again if the VM has switched
 		// itself off and may still be reset (see awaitReset).
-		if ev.Err != "" && (!ev.Lost || m.qemu.poweredOff.VM == m.qemu.id && m.qemu.id != 0) {
+		if ev.Err != "" && (!ev.Lost || m.qemu.poweredOff.QEMU == m.qemu.id && m.qemu.id != 0) {
 			m.retryFree(ev.Err)
 			return false
 		}
@@ -158,7 +158,7 @@ func (m *Machine) observeQEMUResult(ev Event) bool {
 				m.qemu.resume() // in case the end of COLO did not resume the VM
 			}
 		}
-	case VMGone:
+	case QEMUGone:
 		if !takeResult(&m.qemu.ending, ev.Op) {
 			return false
 		}

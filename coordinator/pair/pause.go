@@ -174,7 +174,7 @@ func (m *Machine) checkpointAfterReset() {
 const reasonReset = "reset"
 
 // followMigration follows a migration that another program has started.
-func (m *Machine) followMigration(ev VMMigration) {
+func (m *Machine) followMigration(ev QEMUMigration) {
 	const away = "another program is migrating the VM"
 	switch ev.Status {
 	case "completed":
@@ -229,7 +229,7 @@ const offWait = 10 * time.Second
 func (m *Machine) awaitReset(ev VMShutdown) bool {
 	// It is no reboot if QEMU ends, if nobody wanted the power-off, if this is not the primary, or
 	// if colod is shutting the VM down. A second power-off without a reset is none either.
-	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.qemu.poweredOff.VM == ev.VM {
+	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.qemu.poweredOff.QEMU == ev.QEMU {
 		return false
 	}
 	m.qemu.poweredOff = ev

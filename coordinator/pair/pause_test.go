@@ -13,7 +13,7 @@ func TestPauseDuringCopy(t *testing.T) {
 		"before the stop":  ask + stop + resume + "go a",
 		"during the stop":  stop + ask + resume + "go a",
 		"at the secondary": "event b Ask ID=9 Op=pause; settle;" + stop + resume + "go a",
-		"the copy fails":   stop + ask + resume + "event b VMDied Reason=killed; settle; go a",
+		"the copy fails":   stop + ask + resume + "event b QEMUDied Reason=killed; settle; go a",
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStory(t)

@@ -71,7 +71,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 	case Abort:
 		m.retryWaiver(msg.Session)
 		return ev.From == m.Partner()
-	case PeerVMDied:
+	case PeerQEMUDied:
 		m.nameLateCause(ev.From, msg)
 		return ev.From == m.Partner()
 	default:

@@ -14,7 +14,7 @@ func standby(t *testing.T) *Machine {
 	m.Step(Start{Boot: 1})
 	m.Step(PeerUp{Peer: "a"})
 	m.Step(PeerUp{Peer: "c"})
-	m.Step(VMFound{Op: m.qemu.finding})
+	m.Step(QEMUFound{Op: m.qemu.finding})
 	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 3, Speaker: "a"}})
 	m.Step(Muted{Op: m.path.muting})
 	if m.State() != Standby || !m.isReady() {
@@ -57,7 +57,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 		t.Fatalf("the speaker is refused: %v", acts)
 	}
 	// Neither the messages nor the loss of a third host count in the session.
-	m.Step(VMLaunched{Op: m.qemu.launching})
+	m.Step(QEMULaunched{Op: m.qemu.launching})
 	if acts := m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}}); len(sent[Prepared](acts)) != 1 {
 		t.Fatalf("the same request again: %v", acts)
 	}

@@ -15,7 +15,7 @@ import (
 // write.
 //
 // Terms and names from other files:
-//   - A Status is what another host reports of itself (message.go). Its HasVM says that a QEMU runs
+//   - A Status is what another host reports of itself (message.go). Its HasQEMU says that a QEMU runs
 //     there, Arbiter names its witness, and Identity is the history of its disks.
 //   - A host in Standby has no copy, and could run a secondary. In Claiming and Promoting, a host
 //     is still becoming the primary.
@@ -85,7 +85,7 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	// here (explainRival). A colod that is starting does not know its witness, ownership record or
 	// QEMU yet. So its host stays a rival until the status is complete, or names this host's
 	// witness.
-	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasVM
+	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasQEMU
 	p.rival = wasRival && starting && s.Arbiter != ps.owner.Arbiter
 	if !wasStranger && ps.isStranger(name) {
 		ps.out.warn(ps.explainStranger(name))
@@ -182,7 +182,7 @@ func (ps *peerSet) isServing(s Status) bool {
 // the generation of r.
 func (ps *peerSet) isPrimaryServing(r witness.Record) bool {
 	s := ps.lastStatus(r.Speaker)
-	return s != nil && s.HasVM && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
+	return s != nil && s.HasQEMU && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
 }
 
 // haveAllReported reports whether each host of the VM's list has sent a status, and so has reported
@@ -194,7 +194,7 @@ func (ps *peerSet) haveAllReported() bool {
 // findNewerPrimary returns a connected host that runs the VM by a newer record, or "".
 func (ps *peerSet) findNewerPrimary() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.HasVM && s.Generation > ps.owner.Record.Generation && s.Arbiter == ps.owner.Arbiter && ps.isServing(*s) {
+		if s := ps.lastStatus(name); s != nil && s.HasQEMU && s.Generation > ps.owner.Record.Generation && s.Arbiter == ps.owner.Arbiter && ps.isServing(*s) {
 			return name
 		}
 	}
@@ -204,7 +204,7 @@ func (ps *peerSet) findNewerPrimary() string {
 // findHostWithQEMU returns a connected host that has a QEMU for the VM, or "".
 func (ps *peerSet) findHostWithQEMU() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.HasVM {
+		if s := ps.lastStatus(name); s != nil && s.HasQEMU {
 			return name
 		}
 	}
@@ -214,7 +214,7 @@ func (ps *peerSet) findHostWithQEMU() string {
 // findPrimary returns a connected host that runs the VM as the primary, or "".
 func (ps *peerSet) findPrimary() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.HasVM && s.Role == Speaker {
+		if s := ps.lastStatus(name); s != nil && s.HasQEMU && s.Role == Speaker {
 			return name
 		}
 	}
@@ -225,14 +225,14 @@ func (ps *peerSet) findPrimary() string {
 // one.
 func (ps *peerSet) hasNoQEMU(name string) bool {
 	p := ps.lastStatus(name)
-	return p != nil && !p.HasVM && (p.State == Standby || p.State == Idle || p.State == Stopped)
+	return p != nil && !p.HasQEMU && (p.State == Standby || p.State == Idle || p.State == Stopped)
 }
 
 // explainRunningVM names a connected host that has the VM or is starting it. It returns "" if
 // there is none.
 func (ps *peerSet) explainRunningVM() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && (s.HasVM || s.State == Promoting || s.State == Claiming) {
+		if s := ps.lastStatus(name); s != nil && (s.HasQEMU || s.State == Promoting || s.State == Claiming) {
 			return "the VM runs on host " + name + ", or is being started there: " + s.Reason
 		}
 	}

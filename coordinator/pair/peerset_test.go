@@ -22,16 +22,16 @@ func newPeerSet() *peerSet {
 
 func TestPeerSetReadsStatus(t *testing.T) {
 	for _, c := range []struct {
-		name                         string
-		status                       Status
-		newest                       uint64
-		ready, rival, newer, hasNoVM bool
+		name                           string
+		status                         Status
+		newest                         uint64
+		ready, rival, newer, hasNoQEMU bool
 	}{
-		{name: "ready", status: Status{Arbiter: "x", State: Standby, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoVM: true},
-		{name: "newer primary", status: Status{Arbiter: "x", State: Solo, Role: Speaker, HasVM: true, Generation: 7}, newest: 7, newer: true},
-		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Speaker, HasVM: true, Generation: 7}, newest: 7},
-		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Standby, Ready: true, Generation: 9}, newest: 5, hasNoVM: true},
-		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Solo, Role: Speaker, HasVM: true, Generation: 9}, newest: 5, rival: true},
+		{name: "ready", status: Status{Arbiter: "x", State: Standby, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
+		{name: "newer primary", status: Status{Arbiter: "x", State: Solo, Role: Speaker, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
+		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Speaker, HasQEMU: true, Generation: 7}, newest: 7},
+		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Standby, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
+		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Solo, Role: Speaker, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
 	} {
 		ps := newPeerSet()
 		ps.storeStatus("b", &c.status)
@@ -39,7 +39,7 @@ func TestPeerSetReadsStatus(t *testing.T) {
 			t.Errorf("%s: the newest generation is %d, want %d", c.name, got, c.newest)
 		}
 		got := []bool{len(ps.listReady()) == 1, ps.explainRival() != "", ps.findNewerPrimary() == "b", ps.hasNoQEMU("b")}
-		if want := []bool{c.ready, c.rival, c.newer, c.hasNoVM}; !slices.Equal(got, want) {
+		if want := []bool{c.ready, c.rival, c.newer, c.hasNoQEMU}; !slices.Equal(got, want) {
 			t.Errorf("%s: ready, rival, newer primary and no VM are %v, want %v", c.name, got, want)
 		}
 	}
@@ -71,7 +71,7 @@ func TestPeerSetReportsChanges(t *testing.T) {
 // TestLostRivalStillCounts: a lost rival may still run the VM, until it reports that it does not.
 func TestLostRivalStillCounts(t *testing.T) {
 	ps := newPeerSet()
-	ps.storeStatus("b", &Status{Arbiter: "y", State: Solo, HasVM: true, Generation: 1})
+	ps.storeStatus("b", &Status{Arbiter: "y", State: Solo, HasQEMU: true, Generation: 1})
 	if ps.markDown("b"); ps.explainRival() == "" {
 		t.Error("a lost rival is forgotten")
 	}

@@ -105,7 +105,7 @@ func (st *promotingState) finishIfReady() {
 func (st *promotingState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
-	case VMLaunched:
+	case QEMULaunched:
 		switch {
 		case ev.Err != "" && ev.Outside:
 			// A QEMU runs the VM here without colod, and could not be adopted.
@@ -118,7 +118,7 @@ func (st *promotingState) handleEvent(ev Event) {
 		st.launching, st.rival = false, rival{} // QEMU runs, so this host no longer yields
 		st.openDataPath()
 		st.finishIfReady()
-	case VMFreed:
+	case QEMUFreed:
 		if ev.Err != "" {
 			m.out.warn("the copy on this host is lost: " + ev.Err)
 			m.endQEMU()
@@ -127,7 +127,7 @@ func (st *promotingState) handleEvent(ev Event) {
 		}
 		st.openDataPath()
 		st.finishIfReady()
-	case VMGone:
+	case QEMUGone:
 		if ev.Err != "" {
 			m.out.warn("QEMU on this host does not end: " + ev.Err)
 			m.endQEMU()
@@ -136,7 +136,7 @@ func (st *promotingState) handleEvent(ev Event) {
 		if st.launching && m.qemu.launching == 0 && !m.clock.isSet(timerRetry) {
 			m.launchQEMU(false)
 		}
-	case VMDied:
+	case QEMUDied:
 		m.qemu.freeing = 0
 		if m.qemu.ending != 0 && st.launching {
 			return // that QEMU was being ended anyway
@@ -161,7 +161,7 @@ func (st *promotingState) handleEvent(ev Event) {
 		if ev.Err != "" {
 			m.path.linked = st.how != Alone
 			if m.qemu.isBeingFreed() {
-				return // VMFreed causes the next attempt
+				return // QEMUFreed causes the next attempt
 			}
 			m.out.warn("the data path cannot be opened: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)
@@ -186,7 +186,7 @@ func (st *promotingState) handleEvent(ev Event) {
 
 // retryLaunch schedules another launch with backoff. What is missing may still appear, such as a
 // file system that is mounted late.
-func (st *promotingState) retryLaunch(ev VMLaunched) {
+func (st *promotingState) retryLaunch(ev QEMULaunched) {
 	m, why := st.m, ev.Err
 	st.failed++
 	wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed-1)

@@ -77,7 +77,7 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 			if msg.Session == m.session {
 				m.remedy.handleRefusal(msg)
 			}
-		case PeerVMDied:
+		case PeerQEMUDied:
 			if msg.Session == m.session {
 				m.toClaiming(claim{how: Released, gaveUp: true}, "QEMU on host "+m.partner+" ended: "+msg.Reason)
 			}
@@ -100,9 +100,9 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 				m.suspectSecondary("host " + m.partner + " no longer receives the VM's state: " + msg.Reason)
 			}
 		}
-	case VMChecked:
+	case QEMUChecked:
 		m.handleQEMUCheck(ev)
-	case VMDied:
+	case QEMUDied:
 		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
 		m.handlePrimaryShutdown(ev)
@@ -218,7 +218,7 @@ func (m *Machine) breakSession(reason string) {
 
 // handleQEMUCheck decides which copy continues after suspectSecondary, by the result of the check
 // of the local QEMU.
-func (m *Machine) handleQEMUCheck(ev VMChecked) {
+func (m *Machine) handleQEMUCheck(ev QEMUChecked) {
 	if m.unusable == "" {
 		return
 	}
@@ -240,13 +240,13 @@ func (m *Machine) handleQEMUCheck(ev VMChecked) {
 // handOver asks the other host to take over, because the QEMU here is gone or being ended. reason
 // is for this host's status, and tell is sent to the other host.
 func (m *Machine) handOver(reason, tell string) {
-	m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(tell)})
+	m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(tell)})
 	m.awaitTakeover(reason)
 }
 
 // handlePrimaryShutdown handles the event SHUTDOWN of the primary's QEMU. Only a shutdown that the
 // operating system or an operator wanted stops the VM. Any other is handled as a failure when
-// VMDied follows.
+// QEMUDied follows.
 func (m *Machine) handlePrimaryShutdown(ev VMShutdown) {
 	if !ev.Planned {
 		return

@@ -12,7 +12,7 @@ func TestReasonNamesNoRemovedHost(t *testing.T) {
 	cfg := Config{Pair: "g", Self: "b", Peers: []string{"a"}, AutoProtect: true}
 	m := New(cfg)
 	m.Step(Start{Boot: 1})
-	m.Step(VMFound{Op: m.qemu.finding})
+	m.Step(QEMUFound{Op: m.qemu.finding})
 	m.state, m.role, m.owner.Record = Solo, Speaker, witness.Record{Pair: "g", Generation: 3, Speaker: "b"}
 	m.retryChoiceLater(m.peers.explainNoneReady())
 	if !strings.Contains(m.Reason(), "host a") {

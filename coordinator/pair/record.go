@@ -33,7 +33,7 @@ func (m *Machine) swapRecord(next witness.Record, reason string) {
 	// An operator has forced outdated images, has overruled the record, or creates a deleted VM
 	// again. Stamp adds this machine's mark to the record's reason (package identity).
 	overrules := m.disks.Forced || m.claiming.overrulesRecord() || m.owner.IsDeleted() && !next.Ended
-	a.Next = m.owner.Stamp(identity.Write{Overrules: overrules, HasVM: m.qemu.id != 0})
+	a.Next = m.owner.Stamp(identity.Write{Overrules: overrules, HasQEMU: m.qemu.id != 0})
 	m.out.emit(a)
 }
 

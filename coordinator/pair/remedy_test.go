@@ -13,22 +13,22 @@ func TestNoHandoverToADroppedSecondary(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "hold a Swap", "event a HeldBack By=disk")
 	s.step(s.node("a"), hostShutdown)
-	if s.play("event a Quit", "go a", "pass 3s"); !s.node("a").m.HasVM() && !s.node("b").m.HasVM() {
+	if s.play("event a Quit", "go a", "pass 3s"); !s.node("a").m.HasQEMU() && !s.node("b").m.HasQEMU() {
 		t.Error("both copies have ended")
 	}
 
 	s = newStory(t)
 	s.play("protected", "away a", "away b", "hold b Inherit", "event a HeldBack By=disk", "pass 1s")
 	s.step(s.node("a"), hostShutdown)
-	if s.play("pass 45s"); !strings.Contains(s.out.String(), "a -> PowerDown") || strings.Contains(s.out.String(), "a -> EndVM") {
+	if s.play("pass 45s"); !strings.Contains(s.out.String(), "a -> PowerDown") || strings.Contains(s.out.String(), "a -> EndQEMU") {
 		t.Errorf("the VM is not asked to shut down:\n%s", s.out.String())
 	}
 }
 
 func TestTakeoverAfterAFailedWrite(t *testing.T) {
 	for name, lines := range map[string][]string{
-		"the other host is drained": {"event b Ask Op=drain On=true", "pass 1s", "event a VMHung"},
-		"etcd elects a leader":      {"away b", "event a VMHung", "pass 2s", "back b"},
+		"the other host is drained": {"event b Ask Op=drain On=true", "pass 1s", "event a QEMUHung"},
+		"etcd elects a leader":      {"away b", "event a QEMUHung", "pass 2s", "back b"},
 	} {
 		s := newStory(t)
 		s.play("protected")
@@ -54,8 +54,8 @@ func TestWaiverNeedsOneDeletion(t *testing.T) {
 func TestDismissalEndsWithThePrimary(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "event a Ask Op=maintenance On=true", "settle", "away a", "away b", "hold b Inherit")
-	s.play("event a HeldBack By=disk", "pass 1s", "event a VMDied", "settle", "go b", "pass 1s")
-	if !s.node("b").m.HasVM() {
+	s.play("event a HeldBack By=disk", "pass 1s", "event a QEMUDied", "settle", "go b", "pass 1s")
+	if !s.node("b").m.HasQEMU() {
 		t.Error("the last copy has ended")
 	}
 }
@@ -64,7 +64,7 @@ func TestDismissalEndsWithThePrimary(t *testing.T) {
 func TestOfferComesBeforeADrop(t *testing.T) {
 	for _, line := range []string{"event a HeldBack By=disk", "event a Quit"} {
 		s := newStory(t)
-		s.play("protected", "hold b ReadRecord", "event a VMHung", "settle", line, "settle", "go b", "pass 2s")
+		s.play("protected", "hold b ReadRecord", "event a QEMUHung", "settle", line, "settle", "go b", "pass 2s")
 		if s.node("b").m.Role() != Speaker {
 			t.Errorf("%s: the VM stays on the failed disk: %s", line, s.node("a").m.Reason())
 		}
@@ -77,14 +77,14 @@ func TestNoTakeoverInASharedStall(t *testing.T) {
 		lines   []string
 		primary string
 	}{
-		"QEMU hangs":              {[]string{"event a VMHung Slow=true"}, "a"},
-		"the session breaks":      {[]string{"fail a CheckVM silent", "event a COLOExit"}, "a"},
-		"the other disks recover": {[]string{"event a SharedStall", "event a VMHung Slow=true"}, "b"},
+		"QEMU hangs":              {[]string{"event a QEMUHung Slow=true"}, "a"},
+		"the session breaks":      {[]string{"fail a CheckQEMU silent", "event a COLOExit"}, "a"},
+		"the other disks recover": {[]string{"event a SharedStall", "event a QEMUHung Slow=true"}, "b"},
 	} {
 		s := newStory(t)
 		s.play("protected", "event a SharedStall On=true", "event a Diverged", "settle")
 		s.play(c.lines...)
-		if s.play("pass 2s"); s.node(c.primary).m.Role() != Speaker || !s.node(c.primary).m.HasVM() {
+		if s.play("pass 2s"); s.node(c.primary).m.Role() != Speaker || !s.node(c.primary).m.HasQEMU() {
 			t.Errorf("%s: the VM does not run on host %s:\n%s", name, c.primary, s.out.String())
 		}
 	}

@@ -55,7 +55,7 @@ type storyNode struct {
 	todo         []Action
 	hold         map[string]bool
 	fail         map[string]string
-	vm           uint64
+	qemu         uint64
 	runState     string // of that QEMU; "" is running
 	loose        bool   // a QEMU runs the VM there without colod
 	outside      bool   // it is in no list
@@ -135,9 +135,9 @@ func (s *story) step(n *storyNode, ev Event) {
 func (s *story) took(n *storyNode, a Action) {
 	switch a := a.(type) {
 	case ReadRecord, Inherit:
-	case CheckVM:
+	case CheckQEMU:
 		if !a.Now {
-			fmt.Fprintf(&s.out, "%s -> CheckVM\n", n.name)
+			fmt.Fprintf(&s.out, "%s -> CheckQEMU\n", n.name)
 		}
 	case Send:
 		s.checkCauseIsSent(a.Msg)
@@ -243,36 +243,36 @@ func (s *story) answer(n *storyNode, a Action) {
 			}
 		}
 		s.step(n, ev)
-	case FindVM:
+	case FindQEMU:
 		if n.found {
-			n.vm = a.Op
+			n.qemu = a.Op
 		}
-		s.step(n, VMFound{Op: a.Op, Found: n.found, Paused: n.paused, Left: n.left, Outside: n.loose})
-	case LaunchVM:
+		s.step(n, QEMUFound{Op: a.Op, Found: n.found, Paused: n.paused, Left: n.left, Outside: n.loose})
+	case LaunchQEMU:
 		was := n.loose
 		if err == "" {
-			n.vm, n.found, n.runState, n.loose = a.Op, true, "", false
+			n.qemu, n.found, n.runState, n.loose = a.Op, true, "", false
 		}
-		s.step(n, VMLaunched{Op: a.Op, Err: err, Outside: was, Cause: n.launchCause})
-	case EndVM:
+		s.step(n, QEMULaunched{Op: a.Op, Err: err, Outside: was, Cause: n.launchCause})
+	case EndQEMU:
 		if err == "" {
 			n.loose = n.loose || n.found && a.LetGo
 		}
 		n.found = false
-		s.step(n, VMGone{Op: a.Op, Err: err})
-	case CheckVM:
-		s.step(n, VMChecked{Op: a.Op, Err: err, State: n.runState})
-	case FreeVM:
-		s.step(n, VMFreed{Op: a.Op, Err: err})
+		s.step(n, QEMUGone{Op: a.Op, Err: err})
+	case CheckQEMU:
+		s.step(n, QEMUChecked{Op: a.Op, Err: err, State: n.runState})
+	case FreeQEMU:
+		s.step(n, QEMUFreed{Op: a.Op, Err: err})
 	case Copy:
 		s.step(n, Copied{Session: a.Session, Err: err, Permanent: strings.Contains(err, "broken")})
 	case Trigger:
 		s.step(n, Triggered{N: a.N, Err: err})
 		if err == "" && !n.hold["STOP"] && o != nil {
-			s.step(o, VMStopped{VM: o.vm})
-			s.step(n, VMStopped{VM: n.vm})
-			s.step(o, VMResumed{VM: o.vm})
-			s.step(n, VMResumed{VM: n.vm})
+			s.step(o, VMStopped{QEMU: o.qemu})
+			s.step(n, VMStopped{QEMU: n.qemu})
+			s.step(o, VMResumed{QEMU: o.qemu})
+			s.step(n, VMResumed{QEMU: n.qemu})
 		}
 	case Mute:
 		s.step(n, Muted{Op: a.Op, Err: err})
@@ -316,18 +316,18 @@ func (s *story) answer(n *storyNode, a Action) {
 	case PauseVM:
 		s.step(n, VMPaused{Op: a.Op, Err: err})
 		if err == "" {
-			s.step(n, VMStopped{VM: n.vm})
+			s.step(n, VMStopped{QEMU: n.qemu})
 		}
 	case ContVM:
 		s.step(n, VMContinued{Op: a.Op, Err: err})
 		if err == "" {
 			n.runState = ""
-			s.step(n, VMResumed{VM: n.vm})
+			s.step(n, VMResumed{QEMU: n.qemu})
 		}
 	case ResetVM:
 		s.step(n, VMReset{Op: a.Op, Err: err})
 		if err == "" {
-			s.step(n, GuestReset{VM: n.vm, Reason: "host-qmp-system-reset"})
+			s.step(n, GuestReset{QEMU: n.qemu, Reason: "host-qmp-system-reset"})
 		}
 	case StopSaving:
 		s.step(n, Saving{})
@@ -465,7 +465,7 @@ func (s *story) line(text string) {
 	case "halt":
 		n := s.node(f[1])
 		n.runState = f[2]
-		s.step(n, VMStopped{VM: n.vm})
+		s.step(n, VMStopped{QEMU: n.qemu})
 	case "paused":
 		for _, name := range s.names {
 			if m := s.nodes[name].m; m != nil {
@@ -500,9 +500,9 @@ func (s *story) line(text string) {
 // present QEMU unless their fields say otherwise.
 func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	for _, proto := range []Event{
-		VMDied{VM: n.vm}, VMShutdown{VM: n.vm}, VMStopped{VM: n.vm}, VMResumed{VM: n.vm}, COLOExit{VM: n.vm},
+		QEMUDied{QEMU: n.qemu}, VMShutdown{QEMU: n.qemu}, VMStopped{QEMU: n.qemu}, VMResumed{QEMU: n.qemu}, COLOExit{QEMU: n.qemu},
 		Diverged{}, MemoryChanged{}, LinkLost{Session: n.m.Session()}, Quit{}, Ask{ID: 1},
-		VMSuspended{VM: n.vm}, VMWoken{VM: n.vm}, GuestReset{VM: n.vm}, GuestCrashed{VM: n.vm}, VMHung{VM: n.vm}, HeldBack{VM: n.vm}, VMMigration{VM: n.vm}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, SharedStall{Session: n.m.Session()}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
+		VMSuspended{QEMU: n.qemu}, VMWoken{QEMU: n.qemu}, GuestReset{QEMU: n.qemu}, GuestCrashed{QEMU: n.qemu}, QEMUHung{QEMU: n.qemu}, HeldBack{QEMU: n.qemu}, QEMUMigration{QEMU: n.qemu}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, SharedStall{Session: n.m.Session()}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
 	} {
 		t := reflect.TypeOf(proto)
 		if t.Name() != name {

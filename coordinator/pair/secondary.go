@@ -60,7 +60,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 		st.suspectBreak("the link between the data paths is lost: " + ev.Reason)
 	case Received:
 		switch msg := ev.Msg.(type) {
-		case PeerVMDied:
+		case PeerQEMUDied:
 			if msg.Session == m.session {
 				st.takeOver(claim{how: TakeOver, gaveUp: true}, m.partner+": "+msg.Reason)
 			}
@@ -121,13 +121,13 @@ func (st *secondaryState) handleEvent(ev Event) {
 			// The record was written again.
 			m.saveDisksCurrent(m.owner.Record.Generation)
 		}
-	case VMDied:
-		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
+	case QEMUDied:
+		m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 		m.toStandby("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
-		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
+		m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
 		m.toFenced(m.quitWhy)
 	case expired:
 		if ev.t == timerSuspect && st.suspicion != "" {

@@ -13,7 +13,7 @@ func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 		s := newStory(t)
 		a, b := s.node("a"), s.node("b")
 		a.cfg.Identity, b.cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", "1.y")
-		s.play("start a", "start b", "pass 5s", "hold b LaunchVM")
+		s.play("start a", "start b", "pass 5s", "hold b LaunchQEMU")
 		s.step(b, Ask{ID: 7, Op: identity.OpChoose, Target: "b"})
 		s.play("pass 2s", "hold b Send")
 		s.step(b, Ask{ID: 8, Op: identity.OpChoose, Target: "a"})
@@ -21,7 +21,7 @@ func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 		if isRefusedFirst {
 			s.step(b, refusal)
 		}
-		delete(b.hold, "LaunchVM")
+		delete(b.hold, "LaunchQEMU")
 		s.play("settle")
 		s.step(b, refusal)
 		for _, want := range []string{"b -> Answer ID=7\n", `b -> Answer ID=8 Err="no"`} {

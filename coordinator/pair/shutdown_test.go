@@ -17,7 +17,7 @@ type shutdownCase struct {
 
 const (
 	whileCopying  = "hold a Copy; protected"
-	whileTakeover = "protected; hold b Swap; event a VMDied Reason=killed; settle"
+	whileTakeover = "protected; hold b Swap; event a QEMUDied Reason=killed; settle"
 )
 
 var shutdownCases = []shutdownCase{
@@ -26,7 +26,7 @@ var shutdownCases = []shutdownCase{
 	{"in a checkpoint", "protected; hold a Trigger; event a Diverged Reason=x; settle", "a", Checkpointing, "go a", "a"},
 	{"unprotected", "start a; pass 1s", "a", Solo, "", "a"},
 	{"at a ready node", "config a AutoProtect=false; protected", "b", Standby, "", "a"},
-	{"secondary is launched", "hold b LaunchVM; protected", "a", Syncing, "go b", "a"},
+	{"secondary is launched", "hold b LaunchQEMU; protected", "a", Syncing, "go b", "a"},
 	{"data paths are linked", "hold a Link; protected", "a", Syncing, "", "a"},
 	{"in a copy", whileCopying, "a", Syncing, "", "a"},
 	{"in a copy, at the secondary", whileCopying, "b", Syncing, "", "a"},
@@ -38,16 +38,16 @@ var shutdownCases = []shutdownCase{
 	{"being paused", "protected; hold a PauseVM; event a Ask ID=2 Op=pause; settle", "a", Protected, "go a", "a"},
 	{"suspended", "protected; event a VMSuspended", "a", Protected, "", "a"},
 	{"memory is saved", "start a; pass 1s; event a Saving On=true", "a", Solo, "", "a"},
-	{"being launched", "hold a LaunchVM; start a; pass 1s", "a", Promoting, "go a", "a"},
-	{"secondary is lost", "protected; hold a Swap; event b VMDied Reason=killed; settle", "a", Claiming, "go a", "a"},
+	{"being launched", "hold a LaunchQEMU; start a; pass 1s", "a", Promoting, "go a", "a"},
+	{"secondary is lost", "protected; hold a Swap; event b QEMUDied Reason=killed; settle", "a", Claiming, "go a", "a"},
 	{"takeover claims", whileTakeover, "b", Claiming, "go b", "b"},
 	{"takeover, at the old primary", whileTakeover, "a", Idle, "go b", "b"},
-	{"takeover frees the VM", "protected; hold b FreeVM; event a VMDied Reason=killed; settle", "b", Promoting, "go b", "b"},
+	{"takeover frees the VM", "protected; hold b FreeQEMU; event a QEMUDied Reason=killed; settle", "b", Promoting, "go b", "b"},
 	{"switchover checks", "protected; hold b ReadRecord; event a Ask ID=2 Op=switchover; settle", "a", Protected, "go b", "a"},
 	{"switchover pauses", "protected; hold a PauseVM; event a Ask ID=2 Op=switchover; settle", "a", Protected, "go a", "a"},
 	{"switchover hands over", "protected; hold b Swap; event a Ask ID=2 Op=switchover; settle", "a", Switching, "go b", "b"},
-	{"old primary is ended", "protected; hold a EndVM; event a Ask ID=2 Op=switchover; settle", "a", Fenced, "go a", "b"},
-	{"cannot be launched", "fail a LaunchVM no; start a; settle; fail a LaunchVM no", "a", Promoting, "", ""},
+	{"old primary is ended", "protected; hold a EndQEMU; event a Ask ID=2 Op=switchover; settle", "a", Fenced, "go a", "b"},
+	{"cannot be launched", "fail a LaunchQEMU no; start a; settle; fail a LaunchQEMU no", "a", Promoting, "", ""},
 	{"stopped", "protected; event a Ask ID=2 Op=stop; settle", "a", Stopped, "", ""},
 }
 
@@ -89,7 +89,7 @@ func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 	shown := s.tell("event " + c.at + " Ask ID=9 Op=" + string(op) + " Grace=1m; pass 1s;" + c.release + "; pass 10s")
 	if c.pressed != "" {
 		m := s.node(c.pressed).m
-		if !strings.Contains(shown, c.pressed+" -> PowerDown") || strings.Contains(shown, c.pressed+" -> EndVM") || strings.Contains(shown, "Answer ID=9") {
+		if !strings.Contains(shown, c.pressed+" -> PowerDown") || strings.Contains(shown, c.pressed+" -> EndQEMU") || strings.Contains(shown, "Answer ID=9") {
 			t.Fatalf("the guest on %s was not left to shut down:\n%s", c.pressed, shown)
 		}
 		if m.qemu.paused && m.qemu.halt.why != suspendedToRAM || m.saving || m.State() == Syncing {
@@ -137,10 +137,10 @@ func TestHostEndsInEveryState(t *testing.T) {
 			s := newStory(t)
 			s.tell(c.prepare + "; cut; lose " + c.at)
 			shown := s.tell("event " + c.at + " Ask ID=9 Op=handover Grace=1m Within=5m; pass 1s;" + c.release + "; pass 20s")
-			if !strings.Contains(shown, c.at+" -> PowerDown") || strings.Contains(shown, c.at+" -> EndVM") {
+			if !strings.Contains(shown, c.at+" -> PowerDown") || strings.Contains(shown, c.at+" -> EndQEMU") {
 				t.Fatalf("the guest was not left to shut down:\n%s", shown)
 			}
-			if vm := s.node(c.at).m.qemu; vm.paused && vm.halt.why != suspendedToRAM {
+			if qemu := s.node(c.at).m.qemu; qemu.paused && qemu.halt.why != suspendedToRAM {
 				t.Fatalf("the guest is paused:\n%s", shown)
 			}
 			if shown = s.tell("pass 1m"); !strings.Contains(shown, "the VM is killed") {
@@ -163,7 +163,7 @@ func TestCrashedGuestIsKilledAtOnce(t *testing.T) {
 func TestGraceEndsWithTheRole(t *testing.T) {
 	s := newStory(t)
 	shown := s.tell("protected; event a Ask Op=stop Grace=1m; settle; cut; lose b; settle; lose a; settle; heal; pass 5s;" +
-		"event b VMDied Reason=killed; pass 2m")
+		"event b QEMUDied Reason=killed; pass 2m")
 	if m := s.node("a").m; m.Role() != Speaker || s.recs[""].Ended {
 		t.Errorf("a is %s:\n%s", m.State(), shown)
 	}
@@ -184,7 +184,7 @@ func TestOrderlyShutdownInEveryState(t *testing.T) {
 				if !strings.Contains(shown, "has not shut down within 1m0s") || !strings.Contains(shown, c.at+" -> Answer ID=9 Err=") {
 					t.Fatalf("the request has not failed:\n%s", shown)
 				}
-				if strings.Contains(shown, c.pressed+" -> EndVM") || s.recs[""].Ended {
+				if strings.Contains(shown, c.pressed+" -> EndQEMU") || s.recs[""].Ended {
 					t.Fatalf("the VM was ended:\n%s", shown)
 				}
 				s.tell("event " + c.pressed + " VMShutdown Planned=true Reason=guest-shutdown; pass 2s")

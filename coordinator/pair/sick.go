@@ -121,7 +121,7 @@ type brokenStream struct{ session, symptom string }
 
 // nameLateCause replaces the symptom of a broken session, in this host's reasons, with the cause
 // that the secondary's host reports. That report may arrive after the primary has seen the symptom.
-func (m *Machine) nameLateCause(from string, msg PeerVMDied) {
+func (m *Machine) nameLateCause(from string, msg PeerQEMUDied) {
 	if m.session != "" || msg.Session == "" || msg.Session != m.choice.broken.session {
 		return
 	}

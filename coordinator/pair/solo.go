@@ -91,8 +91,8 @@ func (m *Machine) stepSolo(ev Event) {
 		case timerGrace:
 			m.graceOver()
 		}
-	case VMDied:
-		m.handleLostVM(ev.Reason)
+	case QEMUDied:
+		m.handleLostQEMU(ev.Reason)
 	case VMShutdown:
 		m.handlePrimaryShutdown(ev)
 	case RecordRead:
@@ -151,9 +151,9 @@ func (m *Machine) explainCannotProtect() string {
 	return m.peers.explainNoneReady()
 }
 
-// handleLostVM handles the death of QEMU while no other host has a copy. The VM is started again,
+// handleLostQEMU handles the death of QEMU while no other host has a copy. The VM is started again,
 // at most Config.MaxRestarts times in a row.
-func (m *Machine) handleLostVM(reason string) {
+func (m *Machine) handleLostQEMU(reason string) {
 	switch {
 	case m.qemu.migrating:
 		// The VM may run elsewhere now, and this host cannot find out.

@@ -207,7 +207,7 @@ func (st *standbyState) watchPrimary() {
 		return
 	}
 	primary, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)
-	primaryLacksDisks := s != nil && s.Images != "" && !s.HasVM
+	primaryLacksDisks := s != nil && s.Images != "" && !s.HasQEMU
 	verdict := m.disks.WatchPrimary(m.clock.now, m.peers.isUp(primary), primaryLacksDisks)
 	if why := m.hold.explain(); why != "" && (verdict == coldstart.StartNow || verdict == coldstart.StartOverdue) {
 		m.setReason("host " + primary + " does not start the VM, and neither does this host; " + why)

@@ -80,9 +80,9 @@ func TestWaiverMustHold(t *testing.T) {
 		lines     []string
 		continues bool
 	}{
-		"the secondary has left":       {[]string{"event b VMDied"}, true},
-		"its note cannot be deleted":   {[]string{"fail b Inherit full", "event b VMDied", "settle", "hold b Inherit"}, false},
-		"it can at the second attempt": {[]string{"fail b Inherit full", "event b VMDied"}, true},
+		"the secondary has left":       {[]string{"event b QEMUDied"}, true},
+		"its note cannot be deleted":   {[]string{"fail b Inherit full", "event b QEMUDied", "settle", "hold b Inherit"}, false},
+		"it can at the second attempt": {[]string{"fail b Inherit full", "event b QEMUDied"}, true},
 	} {
 		s := newStory(t)
 		s.play("protected", "away a", "away b")
@@ -110,7 +110,7 @@ func TestWaiverHoldsForItsSession(t *testing.T) {
 // Its swap may still be applied.
 func TestSecondaryThatClaimsWaivesNothing(t *testing.T) {
 	s := newStory(t)
-	s.play("protected", "away b", "cut", "lose b", "pass 1s", "event b VMDied", "pass 1s")
+	s.play("protected", "away b", "cut", "lose b", "pass 1s", "event b QEMUDied", "pass 1s")
 	if b := s.node("b"); b.m.secondary.waived.session != "" {
 		t.Errorf("b is %v, and waives the session %s", b.m.State(), b.m.secondary.waived.session)
 	}
@@ -136,7 +136,7 @@ func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 	}
 	s.markByNamesake()
 	chosen := s.recs[""]
-	if s.play("hold b ReadRecord", "pass 15s"); a.m.HasVM() || s.recs[""] != chosen {
+	if s.play("hold b ReadRecord", "pass 15s"); a.m.HasQEMU() || s.recs[""] != chosen {
 		t.Fatalf("a is %v, and the record is %v", a.m.State(), s.recs[""])
 	}
 	// the other machine has shut the VM down
@@ -145,7 +145,7 @@ func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 	s.play("pass 5s")
 	for _, op := range []Op{OpStart, OpForce, OpDelete} {
 		s.step(a, Ask{ID: 1, Op: op, Force: true})
-		if s.play("pass 1s"); a.m.HasVM() || s.recs[""] != chosen {
+		if s.play("pass 1s"); a.m.HasQEMU() || s.recs[""] != chosen {
 			t.Fatalf("after %s, a is %v, and the record is %v", op, a.m.State(), s.recs[""])
 		}
 	}
@@ -157,7 +157,7 @@ func TestStartGoesToTheBestImagesAfterALateVerdict(t *testing.T) {
 	a, b := s.node("a"), s.node("b")
 	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
 	s.play("protected", "event a Ask Op=stop", "pass 1s", "images b lost older", "event b Ask Op=start", "settle")
-	if !a.m.HasVM() || strings.Contains(s.out.String(), "--force") || strings.Count(s.out.String(), "b -> Answer") != 1 {
+	if !a.m.HasQEMU() || strings.Contains(s.out.String(), "--force") || strings.Count(s.out.String(), "b -> Answer") != 1 {
 		t.Errorf("a is %v:\n%s", a.m.State(), &s.out)
 	}
 }
@@ -178,12 +178,12 @@ func TestOverlappingStartsAreBothAnswered(t *testing.T) {
 }
 
 // Such a VM waits for a person, so no command may wait for it.
-func TestVMThatWasGivenUpIsNoWork(t *testing.T) {
+func TestQEMUThatWasGivenUpIsNoWork(t *testing.T) {
 	s := newStory(t)
 	a, b := s.node("a"), s.node("b")
 	s.play("protected", "event b Ask Op=drain On=true Force=true", "pass 1s")
 	for i := 0; i < 10 && a.m.State() != Stopped; i++ {
-		s.play("event a VMDied", "pass 3s")
+		s.play("event a QEMUDied", "pass 3s")
 	}
 	if changes, _ := b.m.FindWork(); changes || a.m.State() != Stopped {
 		t.Errorf("a is %v, and b is %v and busy: %v\n%s", a.m.State(), b.m.State(), changes, &s.out)
@@ -195,7 +195,7 @@ func TestDrainedHostPassesAStartOn(t *testing.T) {
 	a, b := s.node("a"), s.node("b")
 	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
 	s.play("protected", "event a Ask Op=stop", "pass 1s", "event a Ask Op=drain On=true", "event a Ask Op=start", "settle")
-	if !b.m.HasVM() {
+	if !b.m.HasQEMU() {
 		t.Errorf("b is %v:\n%s", b.m.State(), &s.out)
 	}
 }
@@ -209,9 +209,9 @@ func TestPromotionChecksTheRecord(t *testing.T) {
 	}
 }
 
-func TestWaiverWaitsForTheEndOfTheVM(t *testing.T) {
+func TestWaiverWaitsForTheEndOfQEMU(t *testing.T) {
 	s := newStory(t)
-	s.play("protected", "away a", "away b", "hold b EndVM")
+	s.play("protected", "away a", "away b", "hold b EndQEMU")
 	b := s.node("b")
 	s.step(b, Received{From: "a", Msg: Abort{Session: b.m.Session()}})
 	if s.play("settle"); b.m.findWaiver() != "" {
@@ -246,8 +246,8 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 		m := s.node("a").m
 		session := m.Session()
 		s.tell(lines)
-		m.Step(Received{From: "b", Msg: PeerVMDied{Session: session, Reason: "its disk has failed"}})
-		m.Step(Received{From: "b", Msg: PeerVMDied{Session: "another", Reason: "something else"}})
+		m.Step(Received{From: "b", Msg: PeerQEMUDied{Session: session, Reason: "its disk has failed"}})
+		m.Step(Received{From: "b", Msg: PeerQEMUDied{Session: "another", Reason: "something else"}})
 		if s.tell("go a; settle"); m.State() != Solo || !strings.HasSuffix(m.Reason(), "QEMU on host b ended: its disk has failed") {
 			t.Errorf("%s: %v: %s", lines, m.State(), m.Reason())
 		}
@@ -283,9 +283,9 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	s.play("start a", "hold a Choose", "start b", "pass 5s")
 	s.node("b").launchCause = CauseMustKeepImage
 	for range 3 {
-		s.play("fail b LaunchVM "+CannotKeep, "go a", "go b", "settle")
+		s.play("fail b LaunchQEMU "+CannotKeep, "go a", "go b", "settle")
 		expect("after a refusal", Solo, true)
-		s.play("hold b LaunchVM")
+		s.play("hold b LaunchQEMU")
 		for wait := 0; wait < 60 && s.node("b").m.State() != Syncing; wait++ {
 			s.play("pass 1s")
 		}
@@ -298,11 +298,11 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 // A thread that waits for a disk keeps a killed QEMU from ending. No colod adopts such a process.
 func TestWaiverNeedsOnlyTheDeathOfQEMU(t *testing.T) {
 	s := newStory(t)
-	s.play("protected", "away a", "away b", "hold b EndVM", "event a HeldBack By=disk IsSilent=true", "pass 2s")
+	s.play("protected", "away a", "away b", "hold b EndQEMU", "event a HeldBack By=disk IsSilent=true", "pass 2s")
 	if got := s.node("a").m.State(); got != Protected {
 		t.Errorf("the secondary may still run, and the primary is %v", got)
 	}
-	if s.play("event b VMDied", "pass 1s"); s.node("a").m.State() != Solo {
+	if s.play("event b QEMUDied", "pass 1s"); s.node("a").m.State() != Solo {
 		t.Errorf("the secondary has died, and the primary is %v", s.node("a").m.State())
 	}
 }

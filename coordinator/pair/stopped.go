@@ -91,7 +91,7 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		m.mute()
 	}
 	if (m.qemu.id != 0 || m.qemu.launching != 0) && m.qemu.ending == 0 && !m.stopped.isReleasingQEMU() {
-		m.endQEMU() // also a QEMU that is being launched: EndVM follows its LaunchVM
+		m.endQEMU() // also a QEMU that is being launched: EndQEMU follows its LaunchQEMU
 	}
 	m.stopped.recordEnd()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
@@ -123,7 +123,7 @@ func (st *stoppedState) isOutputBlocked() bool {
 func (st *stoppedState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
-	case VMGone:
+	case QEMUGone:
 		if ev.Err != "" && st.isReleasingQEMU() {
 			m.out.warn("QEMU on this host cannot be released: " + ev.Err)
 			m.clock.set(timerRetry, m.cfg.RetryMin)

@@ -53,10 +53,10 @@ func (ps *peerSet) isRival(name string) bool {
 	switch s.State {
 	case Standby, Stopped, Fenced:
 		// The second term: the VM is not new, and only the stranger has a record of it.
-		return s.HasVM || s.Generation != 0 && !ps.owner.Record.Exists()
+		return s.HasQEMU || s.Generation != 0 && !ps.owner.Record.Exists()
 	}
 	// A stranger without a record defers to this host, if this host has one.
-	return s.HasVM || s.Generation != 0 || !ps.owner.Record.Exists()
+	return s.HasQEMU || s.Generation != 0 || !ps.owner.Record.Exists()
 }
 
 // yieldToStranger ends a QEMU that was started here a moment ago, before this host could reach a

@@ -41,7 +41,7 @@ func (st *switchingState) handleEvent(ev Event) {
 			if m.owner.Record.Speaker == ev.From && m.peers.isServing(msg) {
 				m.toFenced("the VM runs on host " + ev.From)
 			}
-		case PeerVMDied:
+		case PeerQEMUDied:
 			if msg.Session == m.session {
 				st.takeBack("QEMU on host " + m.partner + " ended: " + msg.Reason)
 			}
@@ -60,7 +60,7 @@ func (st *switchingState) handleEvent(ev Event) {
 		}
 	case restarted:
 		st.takeBack("colod on host " + m.partner + " was started again")
-	case VMDied:
+	case QEMUDied:
 		m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
 	case VMShutdown:
 		m.handlePrimaryShutdown(ev)
@@ -98,7 +98,7 @@ func (st *switchingState) requestTakeover() {
 // faulty and the other host has a copy.
 func (st *switchingState) prefersOtherCopy() bool {
 	s := st.m.peers.lastStatus(st.m.partner)
-	return st.fault != "" && s != nil && s.HasVM
+	return st.fault != "" && s != nil && s.HasQEMU
 }
 
 // followRecord leaves Switching if the record shows the outcome.

@@ -174,7 +174,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 				st.abort("host " + m.partner + " refused to run a secondary: " + msg.Reason)
 				st.noteRefusedImage(msg.Cause)
 			}
-		case PeerVMDied:
+		case PeerQEMUDied:
 			if msg.Session == m.session {
 				st.abort("QEMU on host " + m.partner + " ended: " + msg.Reason)
 			}
@@ -232,7 +232,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 		if st.step >= syncCopying {
 			st.abort("QEMU ended COLO: " + ev.Reason)
 		}
-	case VMDied:
+	case QEMUDied:
 		if st.step == syncRecording {
 			// The record may already name the secondary, which has a complete copy.
 			m.handOver("QEMU on this host died: "+ev.Reason, "its QEMU died: "+ev.Reason)
@@ -240,7 +240,7 @@ func (st *syncingState) handleAsPrimary(ev Event) {
 		}
 		m.peers.send(m.partner, Abort{Session: m.session, Reason: clip("the primary's QEMU died: " + ev.Reason)})
 		m.cutSession()
-		m.handleLostVM(ev.Reason)
+		m.handleLostQEMU(ev.Reason)
 	case VMShutdown:
 		m.handlePrimaryShutdown(ev)
 	case Quit:
@@ -398,7 +398,7 @@ func (st *syncingState) giveUp(reason string) {
 func (st *syncingState) handleAsSecondary(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
-	case VMLaunched:
+	case QEMULaunched:
 		if ev.Err != "" {
 			m.peers.send(m.partner, Refused{Session: m.session, Reason: clip(ev.Err), Cause: cmp.Or(ev.Cause, CauseOther)})
 			m.toStandby("the secondary could not be launched: " + ev.Err)
@@ -431,7 +431,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 			if msg.Session == m.session {
 				m.toFenced("host " + m.partner + " gave up: " + msg.Reason)
 			}
-		case PeerVMDied:
+		case PeerQEMUDied:
 			if msg.Session == m.session {
 				st.handlePrimaryLoss(m.partner + ": " + msg.Reason)
 			}
@@ -456,13 +456,13 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 		st.handlePrimaryLoss("host " + m.partner + " is lost: " + ev.Reason)
 	case restarted:
 		st.handlePrimaryLoss("colod on host " + m.partner + " was started again")
-	case VMDied:
-		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
+	case QEMUDied:
+		m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
 		m.toStandby("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
-		m.peers.send(m.partner, PeerVMDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
+		m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: m.quitWhy})
 		m.toFenced(m.quitWhy)
 	case expired:
 		switch ev.t {

@@ -10,7 +10,7 @@ import (
 func TestCopyWaitsForCD(t *testing.T) {
 	s := newStory(t)
 	a, b := s.node("a"), s.node("b")
-	s.play("start a", "hold b LaunchVM", "hold b Send", "start b")
+	s.play("start a", "hold b LaunchQEMU", "hold b Send", "start b")
 	delete(b.hold, "Send")
 	s.play("settle")
 	session := a.m.Session()
@@ -22,7 +22,7 @@ func TestCopyWaitsForCD(t *testing.T) {
 			t.Fatalf("%v, %q after:\n%s", a.m.State(), a.m.Reason(), &s.out)
 		}
 	}
-	s.play("go b LaunchVM", "settle")
+	s.play("go b LaunchQEMU", "settle")
 	if a.m.State() != Protected || a.m.Session() != session {
 		t.Errorf("%v, %q after:\n%s", a.m.State(), a.m.Reason(), &s.out)
 	}

@@ -53,7 +53,7 @@ func (w *walker) next() {
 	switch a := a.(type) {
 	case Fault:
 		panic(a.Text)
-	case FindVM:
+	case FindQEMU:
 		n.found, n.paused, n.left = w.rnd.IntN(2) == 0, w.rnd.IntN(5) == 0, w.rnd.IntN(20) == 0
 	case Send:
 		w.hear(a)
@@ -72,7 +72,7 @@ func (w *walker) hear(a Send) {
 			w.happens(Received{From: a.To, Msg: Prepared{Session: msg.Session}})
 		} else if rec.Standby == a.To && w.rnd.IntN(3) != 0 {
 			w.record(a.To, "")
-			w.happens(Received{From: a.To, Msg: Status{State: Solo, Role: Speaker, HasVM: true, Generation: rec.Generation + 1}})
+			w.happens(Received{From: a.To, Msg: Status{State: Solo, Role: Speaker, HasQEMU: true, Generation: rec.Generation + 1}})
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (w *walker) other() {
 		}
 	case 9:
 		if r.IntN(3) == 0 {
-			w.happens(GuestCrashed{VM: m.qemu.id, Kind: []CrashKind{CrashPanic, CrashDump, CrashHang}[r.IntN(3)]})
+			w.happens(GuestCrashed{QEMU: m.qemu.id, Kind: []CrashKind{CrashPanic, CrashDump, CrashHang}[r.IntN(3)]})
 		}
 		w.happens(Images{Lost: []string{"", "", "the image is empty"}[r.IntN(3)], Restored: r.IntN(2) == 0})
 	default:

@@ -64,13 +64,13 @@ func (h *wishHost) take(events ...Event) {
 					outcome, h.record = SwapWon, a.Next
 				}
 				events = append(events, Swapped{Op: a.Op, Outcome: outcome, Record: h.record})
-			case FindVM:
-				events = append(events, VMFound{Op: a.Op})
-			case LaunchVM:
+			case FindQEMU:
+				events = append(events, QEMUFound{Op: a.Op})
+			case LaunchQEMU:
 				h.launches++
-				events = append(events, VMLaunched{Op: a.Op})
-			case EndVM:
-				events = append(events, VMGone{Op: a.Op})
+				events = append(events, QEMULaunched{Op: a.Op})
+			case EndQEMU:
+				events = append(events, QEMUGone{Op: a.Op})
 			case Speak:
 				events = append(events, Speaking{Op: a.Op})
 			case Mute:
@@ -93,7 +93,7 @@ func (h *wishHost) pass(d time.Duration) {
 	}
 }
 
-func (h *wishHost) powerOff()      { h.take(VMShutdown{VM: h.qemu.id, Planned: true}) }
+func (h *wishHost) powerOff()      { h.take(VMShutdown{QEMU: h.qemu.id, Planned: true}) }
 func (h *wishHost) isMarked() bool { return strings.HasPrefix(h.record.Reason, "to start again") }
 
 func makeReboot(generation uint64) Wished {
@@ -103,7 +103,7 @@ func makeReboot(generation uint64) Wished {
 func TestWishMarksTheEnd(t *testing.T) {
 	h := newRunningHost()
 	h.take(makeReboot(5))
-	if h.pass(2 * time.Minute); h.presses < 4 || !h.HasVM() || h.view.Phase != restart.Late {
+	if h.pass(2 * time.Minute); h.presses < 4 || !h.HasQEMU() || h.view.Phase != restart.Late {
 		t.Fatalf("%d presses, and then %+v", h.presses, h.view)
 	}
 	if h.powerOff(); !h.isMarked() || h.view.Phase != restart.Due {
@@ -134,7 +134,7 @@ func TestWishOfAnotherRun(t *testing.T) {
 		"ended and started since": func(h *wishHost) { h.take(makeReboot(3)) },
 		"of another witness":      func(h *wishHost) { h.take(makeReboot(50)) },
 		"expired":                 func(h *wishHost) { h.take(makeReboot(5), expired) },
-		"booted since":            func(h *wishHost) { h.take(makeReboot(5), VMDied{VM: h.qemu.id}) },
+		"booted since":            func(h *wishHost) { h.take(makeReboot(5), QEMUDied{QEMU: h.qemu.id}) },
 	} {
 		h := newRunningHost()
 		before(h)
@@ -259,7 +259,7 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 	h.isAway, h.isUnread = false, false
 	h.pass(time.Minute)
 	h.take(Wished{restart.View{Wish: stored}}) // as another host still has it
-	if h.take(VMDied{VM: h.qemu.id}); h.launches != 2 {
+	if h.take(QEMUDied{QEMU: h.qemu.id}); h.launches != 2 {
 		t.Errorf("after a crash the VM is %s: %s", h.state, h.reason)
 	}
 }

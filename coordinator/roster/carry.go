@@ -72,7 +72,7 @@ func (r *Roster) listCandidateVMs() map[string][]string {
 	peers, hosts := r.peers.Names(), map[string][]string{}
 	isCandidate := func(name string) bool {
 		if d := r.Driver(name); d != nil {
-			return len(peers) > 1 && d.Role() == pair.NoRole && d.VM() == nil
+			return len(peers) > 1 && d.Role() == pair.NoRole && d.QEMU() == nil
 		}
 		// Without a driver, only a spare can get a copy. It takes neither the VM of colod trial nor
 		// a VM of its own configuration.

@@ -92,7 +92,7 @@ func (r *Roster) tryFile(ctx context.Context, before, after *site.View) (warning
 // description up to date, because another host may have made a change that this host has missed.
 func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	d := r.Driver(name)
-	if d == nil || d.VM() == nil || d.Role() != pair.Speaker {
+	if d == nil || d.QEMU() == nil || d.Role() != pair.Speaker {
 		return nil
 	}
 	if err := statedir.CheckUndrained(r.cfg.StateDir, r.cfg.Node); err != nil {
@@ -151,7 +151,7 @@ func (r *Roster) describeHost(name string) preflight.Host {
 	host.KVM = host.KVM && (own.Starting || slices.Contains(own.Accel, "kvm"))
 	if d := r.Driver(name); d != nil {
 		var has uint64
-		if qemu := d.VM(); qemu != nil {
+		if qemu := d.QEMU(); qemu != nil {
 			has, _ = procstat.Memory(qemu.PID()) // 0 if QEMU has ended
 		}
 		// The memory that a secondary has not used yet is reserved for it.

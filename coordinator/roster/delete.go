@@ -42,7 +42,7 @@ func (r *Roster) cleanRemoved(h *site.Host, d site.Description, v *site.View) (o
 		// A spare uses the entry of its driver, because p may belong to an earlier VM with that
 		// name.
 		if taken, _ := r.findTaken(name); taken != nil && (p == nil || removal.Images) {
-			if d := r.Driver(name); d.VM() == nil {
+			if d := r.Driver(name); d.QEMU() == nil {
 				r.retireLocked(d)
 				p = taken
 			}

@@ -134,7 +134,7 @@ func (r *Roster) failsToStart(d site.Description, record witness.Record, name st
 		return false
 	case driver == nil:
 		return !record.Exists()
-	case driver.VM() != nil || record.Ended || record.Speaker != r.cfg.Node || record.Standby != "":
+	case driver.QEMU() != nil || record.Ended || record.Speaker != r.cfg.Node || record.Standby != "":
 		// The VM runs here, has run and was shut down, or another host may have a copy.
 		return false
 	}

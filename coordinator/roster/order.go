@@ -70,7 +70,7 @@ func (r *Roster) findStart(name string) (at time.Time) {
 	case d == nil:
 	case d.LastRecord().Ended:
 		return time.Unix(0, 0)
-	case d.VM() != nil && d.Role() == pair.Speaker:
+	case d.QEMU() != nil && d.Role() == pair.Speaker:
 		return time.Now()
 	}
 	r.peers.WithStatuses(name, func(byHost map[string][]byte) {

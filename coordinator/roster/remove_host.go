@@ -116,7 +116,7 @@ func (r *Roster) listHeld() map[string]uint64 {
 	held := map[string]uint64{}
 	for _, name := range r.PairNames() {
 		d := r.Driver(name)
-		isRunning := d != nil && d.Role() == pair.Speaker && d.VM() != nil
+		isRunning := d != nil && d.Role() == pair.Speaker && d.QEMU() != nil
 		if st, ok := r.daemon.PairStatus(name); ok && (isRunning || st.State == pair.Stopped.String() && st.Loses == "") {
 			held[name] = st.Generation
 		}

@@ -116,7 +116,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 func (r *Roster) prepareImages(name string) {
 	h, own := r.site.Look()
 	d := r.Driver(name)
-	if p, _, _ := r.resolvePair(h, own.Description, name); p != nil && d != nil && d.VM() == nil {
+	if p, _, _ := r.resolvePair(h, own.Description, name); p != nil && d != nil && d.QEMU() == nil {
 		if err := r.makeAddedImages(r.ctx, own.Description, p); err != nil {
 			r.log.Warn().Err(err).Str("pair", name).Msg("the VM cannot be started on this host")
 		}
@@ -139,7 +139,7 @@ func (r *Roster) undoUnserved(ctx context.Context, name, cause string) bool {
 func (r *Roster) isVMOff(ctx context.Context, name string) bool {
 	record, err := r.readRecord(ctx, name)
 	d := r.Driver(name)
-	return err == nil && d != nil && d.VM() == nil && (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")
+	return err == nil && d != nil && d.QEMU() == nil && (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")
 }
 
 // awaitDriver waits briefly until a VM's new drivers have read the ownership record, and have

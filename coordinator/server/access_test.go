@@ -121,12 +121,12 @@ echo all tried
 	if strings.Contains(encode(tries+"\n")+encode(s.path), "_") {
 		t.Fatal("the paths cannot be written like that; run the test again")
 	}
-	cfg := qmp.VMConfig{
+	cfg := qmp.QEMUConfig{
 		Name: "g", Binary: script, Accel: qmp.TCG, Memory: 64 << 20, RunDir: filepath.Join(dir, "vm"), StartTimeout: 30 * time.Second,
 		Args: []string{"-drive", "format=raw,file=" + own}, Env: []string{"TRIES=" + encode(tries+"\n"), "SOCKET=" + encode(s.path)},
 		Reach: reach,
 	}
-	if _, err := qmp.Launch(t.Context(), cfg, false); !errors.Is(err, qmp.ErrVMDied) {
+	if _, err := qmp.Launch(t.Context(), cfg, false); !errors.Is(err, qmp.ErrQEMUDied) {
 		t.Fatalf("launch: %v", err)
 	}
 	log, err := os.ReadFile(filepath.Join(cfg.RunDir, qmp.FileLog))

@@ -69,7 +69,7 @@ func checkShutdown(m *pair.Machine, name string, isReboot bool) error {
 		return fmt.Errorf("%s, so it cannot shut down; colod reset %s resets it", m.Halted(), name)
 	case m.Paused():
 		return fmt.Errorf("the VM is paused; run colod resume %s first", name)
-	case m.Role() != pair.Speaker || !m.HasVM():
+	case m.Role() != pair.Speaker || !m.HasQEMU():
 		return fmt.Errorf("the VM does not run: %s", m.Reason())
 	}
 	return nil

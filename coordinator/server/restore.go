@@ -42,7 +42,7 @@ func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.
 
 // hasNoImages reports whether the VM does not run, and has no image with data here.
 func hasNoImages(d *driver.Driver) bool {
-	if !d.Disks().Replicates() || d.VM() != nil {
+	if !d.Disks().Replicates() || d.QEMU() != nil {
 		return false
 	}
 	return !slices.ContainsFunc(d.Disks().Layout().Disks, func(image disk.Disk) bool {

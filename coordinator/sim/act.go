@@ -84,25 +84,25 @@ func (n *node) act(a pair.Action) {
 	case pair.Swap:
 		n.swap(a)
 
-	case pair.FindVM:
+	case pair.FindQEMU:
 		n.onQEMU(ms, 10*ms, func() pair.Event {
 			v := n.qemu
 			if v == nil || !v.alive || v.loose {
-				return pair.VMFound{Op: a.Op, Outside: v != nil && v.alive}
+				return pair.QEMUFound{Op: a.Op, Outside: v != nil && v.alive}
 			}
 			v.id = a.Op
 			// The pair machine learns of a crash again if colod has kept a note of it, or if the
 			// crashed copy is not a secondary.
 			if v.noted || v.g.crashed && (v.peer == nil || v.primary) {
-				defer v.event(0, func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: pair.CrashPanic} })
+				defer v.event(0, func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{QEMU: id, Kind: pair.CrashPanic} })
 			}
-			return pair.VMFound{Op: a.Op, Found: true, Paused: v.paused}
+			return pair.QEMUFound{Op: a.Op, Found: true, Paused: v.paused}
 		})
-	case pair.LaunchVM:
+	case pair.LaunchQEMU:
 		// A new secondary ends the host's promise not to take over.
 		n.waived = n.waived && !a.Incoming
 		n.launch(a)
-	case pair.EndVM:
+	case pair.EndQEMU:
 		n.onQEMU(ms, 30*ms, func() pair.Event {
 			switch v := n.qemu; {
 			case v == nil || !v.alive || v.loose:
@@ -111,7 +111,7 @@ func (n *node) act(a pair.Action) {
 			default:
 				v.kill(false)
 			}
-			return pair.VMGone{Op: a.Op}
+			return pair.QEMUGone{Op: a.Op}
 		})
 	case pair.PowerDown:
 		n.onQEMU(ms, 500*ms, func() pair.Event { n.powerOff(); return nil })
@@ -130,11 +130,11 @@ func (n *node) act(a pair.Action) {
 		if !w.arb.rec.Ended {
 			w.fail("machine", "%s forgets a guest that was not ended", n.name)
 		}
-	case pair.CheckVM:
+	case pair.CheckQEMU:
 		n.onQEMU(100*us, ms, func() pair.Event {
-			return pair.VMChecked{Op: a.Op, Err: errIf(n.qemu == nil || !n.qemu.alive || n.qemu.frozen)}
+			return pair.QEMUChecked{Op: a.Op, Err: errIf(n.qemu == nil || !n.qemu.alive || n.qemu.frozen)}
 		})
-	case pair.FreeVM:
+	case pair.FreeQEMU:
 		n.free(a)
 	case pair.CutSession:
 		if n.sess != nil && n.sess.name == a.Session {
@@ -303,30 +303,30 @@ func (n *node) onPath(job func(reply func(error)), ev func(err string) pair.Even
 }
 
 // launch starts a QEMU, which either boots the VM or waits for the state of the primary.
-func (n *node) launch(a pair.LaunchVM) {
+func (n *node) launch(a pair.LaunchQEMU) {
 	w := n.w
 	s := n.sess
 	n.onQEMU(30*ms, 200*ms, func() pair.Event {
 		// l is the host on which the VM runs without colod, or nil.
 		switch l := w.loose(); {
 		case l == n && (a.Incoming || w.chance(5)):
-			return pair.VMLaunched{Op: a.Op, Err: "the guest runs here without colod", Outside: true}
+			return pair.QEMULaunched{Op: a.Op, Err: "the guest runs here without colod", Outside: true}
 		case l == n: // the launch adopts that QEMU
 			l.qemu.loose, l.qemu.id = false, a.Op
 			w.stats.Adopted++
-			return pair.VMLaunched{Op: a.Op, Outside: true}
+			return pair.QEMULaunched{Op: a.Op, Outside: true}
 		case l != nil && !a.Incoming:
 			w.fail("twice", "%s starts the guest, which runs on %s without colod", n.name, l.name)
 		case a.Incoming && (s == nil || s.cut || s.name != a.Session):
-			return pair.VMLaunched{Op: a.Op, Err: "the session is over"}
+			return pair.QEMULaunched{Op: a.Op, Err: "the session is over"}
 		// Any launch may fail. With bad disks, two of three boots fail too.
 		case w.chance(20), w.opt.BadDisks && w.faults && !a.Incoming && w.rnd(3) != 0:
-			return pair.VMLaunched{Op: a.Op, Err: "no room"}
+			return pair.QEMULaunched{Op: a.Op, Err: "no room"}
 		case a.Incoming && (n.role() == "solo" || n.role() == "primary"):
 			w.fail("model", "%s launches a secondary, and its path is %s", n.name, n.role())
 		// disk.Layout.Recover refuses such disks
 		case !a.Incoming && !a.Chosen && (n.image.behind || n.image.unfinished):
-			return pair.VMLaunched{Op: a.Op, Err: "the disks here are older than those of another node"}
+			return pair.QEMULaunched{Op: a.Op, Err: "the disks here are older than those of another node"}
 		case n.qemu != nil && n.qemu.alive:
 			w.fail("twice", "%s launches a second VM", n.name)
 		}
@@ -348,7 +348,7 @@ func (n *node) launch(a pair.LaunchVM) {
 			v.formatDisk()
 			v.boot()
 		}
-		return pair.VMLaunched{Op: a.Op}
+		return pair.QEMULaunched{Op: a.Op}
 	})
 }
 
@@ -378,13 +378,13 @@ func (v *qemu) reset() {
 	n := v.n
 	n.tapq = n.tapq[:0]
 	v.event(w.between(us, ms), func(id uint64, _ time.Time) pair.Event {
-		return pair.GuestReset{VM: id, Reason: "host-qmp-system-reset"}
+		return pair.GuestReset{QEMU: id, Reason: "host-qmp-system-reset"}
 	})
 }
 
 // free ends COLO on this host. A secondary may find that the last checkpoint has arrived
 // completely, and then reports that to its data path.
-func (n *node) free(a pair.FreeVM) {
+func (n *node) free(a pair.FreeQEMU) {
 	w := n.w
 	s := n.sess
 	n.freed, n.freeing = false, true
@@ -417,7 +417,7 @@ func (n *node) free(a pair.FreeVM) {
 		}
 		n.onFreed = nil
 		n.turnSoon()
-		return pair.VMFreed{Op: a.Op, Err: errIf(hasFailed), Lost: v == nil || !v.alive || !v.loaded}
+		return pair.QEMUFreed{Op: a.Op, Err: errIf(hasFailed), Lost: v == nil || !v.alive || !v.loaded}
 	})
 }
 
@@ -475,7 +475,7 @@ func (n *node) speak(a pair.Speak) {
 			n.speaking, n.emitting = false, false
 			reply(err)
 		}
-		// A takeover that would fail in try waits for the FreeVM that is under way.
+		// A takeover that would fail in try waits for the FreeQEMU that is under way.
 		if a.How == pair.TakeOver && s != nil && n.freeing && (n.unsynced || !n.quietCOLO(s)) {
 			n.onFreed = append(n.onFreed, try)
 			return
@@ -722,8 +722,8 @@ func (n *node) powerOff() {
 	n.w.logf("%s: the guest powers off", n.name)
 	id := v.id
 	v.kill(false)
-	n.colod(0, func() { n.step(pair.VMShutdown{VM: id, Planned: true, Reason: "guest-shutdown"}) })
-	n.colod(n.w.between(us, ms), func() { n.step(pair.VMDied{VM: id, Reason: "exit 0"}) })
+	n.colod(0, func() { n.step(pair.VMShutdown{QEMU: id, Planned: true, Reason: "guest-shutdown"}) })
+	n.colod(n.w.between(us, ms), func() { n.step(pair.QEMUDied{QEMU: id, Reason: "exit 0"}) })
 }
 
 // guestLost lets clients give up their connections, because the VM state that they knew is gone,

@@ -146,8 +146,8 @@ func (n *node) mustAwaitLoad() bool {
 	return n.qemu.isLoading() && m != OldOverlays && m != OldState
 }
 
-// awaitLoad is the first step of FreeVM: it waits until the received checkpoint is loaded. It gives
-// up on a QEMU that hangs, and FreeVM fails then.
+// awaitLoad is the first step of FreeQEMU: it waits until the received checkpoint is loaded. It gives
+// up on a QEMU that hangs, and FreeQEMU fails then.
 func (n *node) awaitLoad(done func()) {
 	if n.mustAwaitLoad() && !n.qemu.frozen {
 		n.colod(2*ms, func() { n.awaitLoad(done) })

@@ -44,7 +44,7 @@ func TestChoiceWithoutWitness(t *testing.T) {
 		primary, secondary := w.pair()
 		switch kind {
 		case "secondary's disk hangs":
-			primary.step(pair.VMHung{VM: primary.qemu.id, Reason: "simulated", Slow: true, Disk: true})
+			primary.step(pair.QEMUHung{QEMU: primary.qemu.id, Reason: "simulated", Slow: true, Disk: true})
 		case "secondary hangs":
 			secondary.freeze(1000*sec, true)
 		case "primary hangs for a while":
@@ -52,7 +52,7 @@ func TestChoiceWithoutWitness(t *testing.T) {
 			primary.freeze(hang, true)
 			w.run(w.now+hang, nil)
 		case "primary's disk fails":
-			primary.step(pair.VMHung{VM: primary.qemu.id, Reason: "simulated"})
+			primary.step(pair.QEMUHung{QEMU: primary.qemu.id, Reason: "simulated"})
 		default:
 			w.strike(kind, primary, sec)
 		}

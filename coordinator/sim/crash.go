@@ -27,5 +27,5 @@ func (v *qemu) crash(kind pair.CrashKind) {
 	}
 	v.n.w.logf("the guest of %s crashes", v.n.name)
 	v.g.crashed, v.noted = true, v.peer != nil && !v.primary
-	v.event(v.n.w.between(0, ms), func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{VM: id, Kind: kind} })
+	v.event(v.n.w.between(0, ms), func(id uint64, _ time.Time) pair.Event { return pair.GuestCrashed{QEMU: id, Kind: kind} })
 }

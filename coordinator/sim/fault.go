@@ -108,7 +108,7 @@ func (w *world) strike(kind string, n *node, duration int64) {
 		n.freeze(duration, w.rnd(2) == 0)
 	case "hang": // QEMU is only reported as hung
 		if v := n.qemu; v != nil && v.alive && v.loaded && n.awake() {
-			n.step(pair.VMHung{VM: v.id, Reason: "simulated", Slow: w.rnd(2) == 0, Disk: w.rnd(4) == 0})
+			n.step(pair.QEMUHung{QEMU: v.id, Reason: "simulated", Slow: w.rnd(2) == 0, Disk: w.rnd(4) == 0})
 		}
 	case "net link": // between the data paths
 		if e := n.pipe; e != nil {
@@ -225,7 +225,7 @@ func (n *node) freeze(d int64, told bool) {
 	var tell func()
 	tell = func() {
 		if n.qemu == v && v.alive && v.frozen {
-			n.step(pair.VMHung{VM: v.id, Reason: "simulated", Slow: true})
+			n.step(pair.QEMUHung{QEMU: v.id, Reason: "simulated", Slow: true})
 			n.colod(2*sec, tell)
 		}
 	}
@@ -276,7 +276,7 @@ func (w *world) migration(n *node, d int64) {
 	}
 	tell := func(status string) {
 		if n.qemu == v && v.alive {
-			n.step(pair.VMMigration{VM: v.id, Status: status})
+			n.step(pair.QEMUMigration{QEMU: v.id, Status: status})
 		}
 	}
 	n.colod(0, func() { tell("setup"); tell("active") })

@@ -125,7 +125,7 @@ func TestNamesake(t *testing.T) {
 		w.switchNamesakeOn(b, old)
 		twin := w.nodes[2]
 		w.run(w.now+90*sec, nil)
-		if b.qemu != qemu || !qemu.alive || twin.m.HasVM() || kind != "copy" && w.incarnation != starts {
+		if b.qemu != qemu || !qemu.alive || twin.m.HasQEMU() || kind != "copy" && w.incarnation != starts {
 			w.fail("namesake", "the other machine has disturbed the guest: %s", w.states())
 		}
 		if strings.HasPrefix(kind, "replaced") {

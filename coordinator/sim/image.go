@@ -171,7 +171,7 @@ func (n *node) leftBehind(to pair.State) {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
 		// There are two exceptions: an idle host that still has the VM's QEMU, and an image that
 		// had all confirmed writes when the VM was shut down.
-		if r := n.m.Record(); r.Exists() && r.Speaker != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasVM()) && !n.identity.HasLastState() {
+		if r := n.m.Record(); r.Exists() && r.Speaker != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasQEMU()) && !n.identity.HasLastState() {
 			n.image.behind = true
 		}
 	}

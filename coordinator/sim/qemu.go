@@ -115,7 +115,7 @@ func (v *qemu) kill(tell bool) {
 	v.alive = false
 	n.tapq = n.tapq[:0]
 	if tell {
-		n.colod(n.w.between(0, 3*ms), func() { n.step(pair.VMDied{VM: v.id, Reason: "killed"}) })
+		n.colod(n.w.between(0, 3*ms), func() { n.step(pair.QEMUDied{QEMU: v.id, Reason: "killed"}) })
 	}
 }
 
@@ -138,7 +138,7 @@ func (v *qemu) breakColo() {
 // until it is freed.
 func (v *qemu) coloError() {
 	if v.alive && !v.frozen {
-		v.event(v.n.w.between(0, ms), func(id uint64, _ time.Time) pair.Event { return pair.COLOExit{VM: id, Reason: "error"} })
+		v.event(v.n.w.between(0, ms), func(id uint64, _ time.Time) pair.Event { return pair.COLOExit{QEMU: id, Reason: "error"} })
 	}
 }
 
@@ -154,8 +154,8 @@ func (v *qemu) event(d int64, make func(id uint64, at time.Time) pair.Event) {
 	})
 }
 
-func vmStopped(id uint64, at time.Time) pair.Event { return pair.VMStopped{VM: id, At: at} }
-func vmResumed(id uint64, at time.Time) pair.Event { return pair.VMResumed{VM: id, At: at} }
+func vmStopped(id uint64, at time.Time) pair.Event { return pair.VMStopped{QEMU: id, At: at} }
+func vmResumed(id uint64, at time.Time) pair.Event { return pair.VMResumed{QEMU: id, At: at} }
 
 // halt pauses this copy. A colod that sees the STOP event drops its note of a crash.
 func (v *qemu) halt() {

@@ -67,17 +67,17 @@ func (n *node) handOver(reply func(error)) {
 }
 
 // letGo leaves QEMU running without colod.
-func (v *qemu) letGo(a pair.EndVM) pair.Event {
+func (v *qemu) letGo(a pair.EndQEMU) pair.Event {
 	w := v.n.w
 	switch {
 	case w.chance(5):
-		return pair.VMGone{Op: a.Op, Err: "cannot note which VM it is"}
+		return pair.QEMUGone{Op: a.Op, Err: "cannot note which VM it is"}
 	case !v.n.own:
 		w.fail("release", "%s lets a VM go whose network still needs colod", v.n.name)
 	}
 	v.loose, v.id, v.unseen = true, 0, v.g.crashed
 	w.stats.Released++
-	return pair.VMGone{Op: a.Op}
+	return pair.QEMUGone{Op: a.Op}
 }
 
 // loose returns the host on which the VM runs without colod, or nil.

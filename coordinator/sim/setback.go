@@ -230,12 +230,12 @@ func (w *world) sortOut() {
 		return
 	}
 	n := w.nodes[w.rnd(len(w.nodes))]
-	anyHasVM := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.HasVM() })
+	anyHasQEMU := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.HasQEMU() })
 	recordsDiffer := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.Record() != w.arb.rec })
 	switch {
 	case !n.awake():
 	// A machine that was replaced joins again as a new installation.
-	case n.identity.IsReplaced() && !n.m.HasVM():
+	case n.identity.IsReplaced() && !n.m.HasQEMU():
 		n.die()
 		n.image.installation = ""
 		n.start()
@@ -249,16 +249,16 @@ func (w *world) sortOut() {
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
 	// A QEMU waits for a decision: it was handed over in vain, or colod advises force, or it is a
 	// primary whose record is in doubt.
-	case n.m.HasVM() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && recordsDiffer):
+	case n.m.HasQEMU() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && recordsDiffer):
 		w.past.decided = true
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpForce})
 	// The operator deletes an unfinished copy.
-	case !anyHasVM && n.image.unfinished:
+	case !anyHasQEMU && n.image.unfinished:
 		n.image.unfinished, n.image.strange = false, true
 	// A start from this disk loses nothing, and needs no force.
-	case !anyHasVM && n.m.State() == pair.Stopped && n.m.Loses() == "":
+	case !anyHasQEMU && n.m.State() == pair.Stopped && n.m.Loses() == "":
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpStart})
-	case !anyHasVM:
+	case !anyHasQEMU:
 		w.stats.Decided++
 		w.past.decided = true
 		w.ask(n, pair.Ask{ID: 1, Op: []pair.Op{pair.OpStart, pair.OpForce}[w.rnd(2)], Force: true})

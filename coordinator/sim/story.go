@@ -248,7 +248,7 @@ func (w *world) continueKept() {
 // not known to run the VM. Any other QEMU that the newest record does not name is older than what
 // clients have seen.
 func (n *node) keeps() bool {
-	if !n.up || n.m.State() != pair.Idle || !n.m.HasVM() {
+	if !n.up || n.m.State() != pair.Idle || !n.m.HasQEMU() {
 		return false
 	}
 	r := n.m.Record()

@@ -80,8 +80,8 @@ func (w *world) checkOnePrimary() {
 			if x.qemu.g.incarnation == y.qemu.g.incarnation && (x.armed() || y.armed()) {
 				continue // a takeover: the old primary can release nothing new
 			}
-			vms := [2]*qemu{x.qemu, y.qemu}
-			began, known := since[vms]
+			qemus := [2]*qemu{x.qemu, y.qemu}
+			began, known := since[qemus]
 			if !known {
 				began = w.now
 				w.judgeTwoPrimaries(x, y)
@@ -92,7 +92,7 @@ func (w *world) checkOnePrimary() {
 			if p.twice == nil {
 				p.twice = map[[2]*qemu]int64{}
 			}
-			p.twice[vms] = began
+			p.twice[qemus] = began
 		}
 	}
 }

@@ -77,7 +77,7 @@ type Stats struct {
 	// Writes are the guests' disk writes. Gated are those that were made while the primary held its
 	// writes back from the secondary (disk.gated).
 	Writes, Gated uint64
-	// AwaitedLoads is how often FreeVM had to wait for a load, and FailedLoads how often a load
+	// AwaitedLoads is how often FreeQEMU had to wait for a load, and FailedLoads how often a load
 	// failed.
 	AwaitedLoads, FailedLoads uint64
 	// Lost is how often the VM booted from its disks, not counting the first start.

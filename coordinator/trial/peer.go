@@ -305,16 +305,16 @@ func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) 
 	if sight {
 		t.Sight = n.sight(ctx, g, bridge, parseAddr(host))
 	}
-	vm, _ := n.VM(g.Pair)
+	qemu, _ := n.QEMU(g.Pair)
 	qctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	t.KVM = runsWithKVM(qctx, vm)
+	t.KVM = runsWithKVM(qctx, qemu)
 	return t
 }
 
 // runsWithKVM reports whether a QEMU uses KVM; nil if QEMU does not answer.
-func runsWithKVM(ctx context.Context, vm *platform.Running) *bool {
-	q, err := vm.QMP()
+func runsWithKVM(ctx context.Context, qemu *platform.Running) *bool {
+	q, err := qemu.QMP()
 	if err != nil {
 		return nil
 	}
@@ -384,7 +384,7 @@ func (n *Node) Kill(ctx context.Context) error {
 	if g == nil {
 		return errNone
 	}
-	if _, primary := n.VM(g.Pair); primary {
+	if _, primary := n.QEMU(g.Pair); primary {
 		return n.killHere(ctx, g.Pair)
 	}
 	_, err := n.ask(ctx, g.With, question{Do: doKill, Guest: &guest{Pair: g.Pair}})
@@ -392,9 +392,9 @@ func (n *Node) Kill(ctx context.Context) error {
 }
 
 func (n *Node) killHere(ctx context.Context, name string) error {
-	vm, primary := n.VM(name)
-	if vm == nil || !primary {
+	qemu, primary := n.QEMU(name)
+	if qemu == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
 	}
-	return vm.Kill(ctx) // as a failure would, so that the other host takes over
+	return qemu.Kill(ctx) // as a failure would, so that the other host takes over
 }

@@ -47,11 +47,11 @@ func (n *Node) IsSilent() bool { return n != nil && n.silent.Load() }
 // fallSilent waits for their timeout itself, and then asks the other host to treat this one as
 // lost.
 func (n *Node) fallSilent(ctx context.Context, g *guest) error {
-	vm, primary := n.VM(g.Pair)
-	if vm == nil || !primary {
+	running, primary := n.QEMU(g.Pair)
+	if running == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
 	}
-	qemu, _ := os.FindProcess(vm.PID()) // never fails on Linux, and holds on to the process
+	qemu, _ := os.FindProcess(running.PID()) // never fails on Linux, and holds on to the process
 	defer qemu.Release()
 	if err := qemu.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 func (n *Node) loseOther(ctx context.Context, name, other string) error {
 	n.Lose(name, other)
 	if bounded.PollFor(ctx, lease/2, 20*time.Millisecond, func() (bool, error) {
-		_, primary := n.VM(name)
+		_, primary := n.QEMU(name)
 		return primary, nil
 	}) == nil {
 		return nil

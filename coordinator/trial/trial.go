@@ -110,8 +110,8 @@ type Options struct {
 	Discard func(pair string) error
 	// Meet reports to a VM's driver that the other host is up, if it is.
 	Meet func(pair, node string)
-	// VM returns a VM's QEMU on this host, or nil, and whether it is the primary.
-	VM func(pair string) (vm *platform.Running, primary bool)
+	// QEMU returns a VM's QEMU on this host, or nil, and whether it is the primary.
+	QEMU func(pair string) (qemu *platform.Running, primary bool)
 	// Here returns the state of this host and of the VM on it.
 	Here func(pair, with string) *api.TrialNode
 

@@ -214,7 +214,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 		return err
 	}
 	victim := before.Speaker
-	said, err := d.lab.Fault(ctx, KillVM, victim)
+	said, err := d.lab.Fault(ctx, KillQEMU, victim)
 	if err != nil {
 		return err
 	}

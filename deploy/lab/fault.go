@@ -18,13 +18,13 @@ import (
 
 // The kinds of faults.
 const (
-	KillVM       = "kill-vm"
+	KillQEMU     = "kill-vm"
 	KillNode     = "kill-node"
 	CutPower     = "cut-power"
 	KillColod    = "kill-colod"
 	RestartColod = "restart-colod"
-	FreezeVM     = "freeze-vm"
-	ThawVM       = "thaw-vm"
+	FreezeQEMU   = "freeze-vm"
+	ThawQEMU     = "thaw-vm"
 	MuteVM       = "mute-vm"
 	UnmuteVM     = "unmute-vm"
 	FreezeColod  = "freeze-colod"
@@ -41,8 +41,8 @@ const (
 )
 
 // FaultKinds are all faults, and the ways to mend them.
-var FaultKinds = []string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, ThawVM, MuteVM, UnmuteVM, FreezeColod, ThawColod,
-	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, SlowDisk, HangDisk, FillDisk, FailDisk, StarveVM, Heal}
+var FaultKinds = []string{KillQEMU, KillNode, CutPower, KillColod, RestartColod, FreezeQEMU, ThawQEMU, MuteVM, UnmuteVM, FreezeColod, ThawColod,
+	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, SlowDisk, HangDisk, FillDisk, FailDisk, StarveQEMU, Heal}
 
 // AllPaths as Fault.Path means every path between the hosts.
 const AllPaths = -1
@@ -78,8 +78,8 @@ func (l *Lab) Break(ctx context.Context, f Fault) (string, error) {
 	if err := l.checkFault(f); err != nil {
 		return "", err
 	}
-	if f.Node == "" && slices.Contains([]string{KillVM, KillNode, CutPower, KillColod, RestartColod, FreezeVM, MuteVM, FreezeColod, Isolate, CutLAN,
-		SlowDisk, HangDisk, FillDisk, FailDisk, StarveVM}, f.Kind) {
+	if f.Node == "" && slices.Contains([]string{KillQEMU, KillNode, CutPower, KillColod, RestartColod, FreezeQEMU, MuteVM, FreezeColod, Isolate, CutLAN,
+		SlowDisk, HangDisk, FillDisk, FailDisk, StarveQEMU}, f.Kind) {
 		st, err := l.Status(ctx)
 		if err != nil {
 			return "", fmt.Errorf("make fault %s: find the primary: %w (name a host with --node)", f.Kind, err)
@@ -128,12 +128,12 @@ func (l *Lab) checkFault(f Fault) error {
 
 func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	switch f.Kind {
-	case KillVM:
-		return l.signalVM(f.Node, syscall.SIGKILL, "killed")
-	case FreezeVM:
-		return l.signalVM(f.Node, syscall.SIGSTOP, "froze")
-	case ThawVM:
-		return l.thaw(f.Node, "virtual machine", l.VM)
+	case KillQEMU:
+		return l.signalQEMU(f.Node, syscall.SIGKILL, "killed")
+	case FreezeQEMU:
+		return l.signalQEMU(f.Node, syscall.SIGSTOP, "froze")
+	case ThawQEMU:
+		return l.thaw(f.Node, "virtual machine", l.FindQEMU)
 	case MuteVM:
 		return fmt.Sprintf("unplugged the VM's network device on host %s; QEMU keeps running", f.Node), l.setTap(ctx, f.Node, false)
 	case UnmuteVM:
@@ -177,8 +177,8 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 		return l.blip(ctx, f.Path, f.For)
 	case SlowDisk, HangDisk, FillDisk, FailDisk:
 		return l.sickenDisk(ctx, f)
-	case StarveVM:
-		return l.starveVM(f.Node)
+	case StarveQEMU:
+		return l.starveQEMU(f.Node)
 	case StopArbiter:
 		return l.stopArbiter(f.Member)
 	case StartArbiter:
@@ -188,8 +188,8 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	}
 }
 
-func (l *Lab) signalVM(node string, sig syscall.Signal, did string) (string, error) {
-	pid, err := l.VM(node)
+func (l *Lab) signalQEMU(node string, sig syscall.Signal, did string) (string, error) {
+	pid, err := l.FindQEMU(node)
 	if err != nil {
 		return "", err
 	}
@@ -431,7 +431,7 @@ func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 		if err := errors.Join(l.healParts(ctx, n), l.Rejoin(ctx, n)); err != nil {
 			return "", err
 		}
-		for _, find := range []func(string) (int, error){l.VM, l.Daemon} {
+		for _, find := range []func(string) (int, error){l.FindQEMU, l.Daemon} {
 			if pid, err := find(n); err == nil && stopped(pid) {
 				if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
 					return "", fmt.Errorf("thaw host %s: %w", n, err)

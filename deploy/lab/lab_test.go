@@ -99,9 +99,9 @@ func TestFaultsAreRefusedWithASentence(t *testing.T) {
 	l := &Lab{Name: "none", dir: "/nonexistent", state: state{Options: Options{Native: true}}}
 	for _, c := range []struct{ kind, node, want string }{
 		{"explode", "", "want one of kill-vm"},
-		{KillVM, "c", "unknown host"},
+		{KillQEMU, "c", "unknown host"},
 		{KillColod, "", "unprotected"},
-		{KillVM, NodeB, "unprotected"},
+		{KillQEMU, NodeB, "unprotected"},
 	} {
 		if _, err := l.Fault(t.Context(), c.kind, c.node); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s %s: %v, want %q", c.kind, c.node, err, c.want)

@@ -30,8 +30,8 @@ func (l *Lab) processes(node string) []process {
 	return all
 }
 
-// VM returns the process ID of a host's QEMU.
-func (l *Lab) VM(node string) (pid int, err error) {
+// FindQEMU returns the process ID of a host's QEMU.
+func (l *Lab) FindQEMU(node string) (pid int, err error) {
 	for _, p := range l.processes(node) {
 		// A QEMU that was only unpacked is started by its own loader.
 		isQEMU := strings.HasPrefix(p.exe, "qemu-system-") || strings.HasPrefix(p.exe, "ld-linux") && strings.Contains(p.arg, "/qemu-system-")

@@ -92,11 +92,11 @@ func choices(t terms) []choice {
 	both := []string{roleSpeaker, roleSecondary}
 	sec := time.Second
 	all := []choice{
-		{KillVM, both, 6, [2]time.Duration{}},
+		{KillQEMU, both, 6, [2]time.Duration{}},
 		{KillNode, both, 4, [2]time.Duration{0, 5 * sec}},
 		{KillColod, both, 4, [2]time.Duration{}},
 		{RestartColod, both, 3, [2]time.Duration{}},
-		{FreezeVM, both, 3, [2]time.Duration{sec / 2, 15 * sec}},
+		{FreezeQEMU, both, 3, [2]time.Duration{sec / 2, 15 * sec}},
 		{FreezeColod, both, 3, [2]time.Duration{sec / 5, 6 * sec}},
 		{Partition, nil, 4, [2]time.Duration{sec / 2, 6 * sec}},
 		{oneWay, both, 4, [2]time.Duration{sec / 2, 6 * sec}},
@@ -155,8 +155,8 @@ func step(seed uint64, n int, t terms) Step {
 		s.Path = path % t.paths
 	}
 	second, after := rng.IntN(10), time.Duration(rng.IntN(4000))*time.Millisecond
-	also := []string{KillColod + " of speaker", KillColod + " of secondary", KillVM + " of secondary", Blip, Partition}[rng.IntN(5)]
-	if second < 2 && (s.What == KillVM || s.What == KillNode || s.What == opFailover || s.What == Isolate) && s.On != roleSpare {
+	also := []string{KillColod + " of speaker", KillColod + " of secondary", KillQEMU + " of secondary", Blip, Partition}[rng.IntN(5)]
+	if second < 2 && (s.What == KillQEMU || s.What == KillNode || s.What == opFailover || s.What == Isolate) && s.On != roleSpare {
 		s.Also, s.After = also, after
 	}
 	away := rng.IntN(10)

@@ -44,9 +44,9 @@ func TestScheduleKeepsToItsTerms(t *testing.T) {
 		}
 	}
 	only := poor
-	only.only = []string{KillVM}
+	only.only = []string{KillQEMU}
 	for n := 1; n <= 50; n++ {
-		if s := step(1, n, only); s.What != KillVM {
+		if s := step(1, n, only); s.What != KillQEMU {
 			t.Fatalf("step %d: %+v", n, s)
 		}
 	}
@@ -61,7 +61,7 @@ func TestSecondFaultsSpareTheSurvivor(t *testing.T) {
 			continue
 		}
 		seen++
-		if strings.HasPrefix(s.Also, KillVM) && s.Also != KillVM+" of "+roleSecondary || strings.HasPrefix(s.Also, KillNode) {
+		if strings.HasPrefix(s.Also, KillQEMU) && s.Also != KillQEMU+" of "+roleSecondary || strings.HasPrefix(s.Also, KillNode) {
 			t.Errorf("step %d: %s", n, s)
 		}
 	}

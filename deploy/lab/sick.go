@@ -17,11 +17,11 @@ import (
 
 // The faults that make a part of a host sick. Those of disks need Options.Frail.
 const (
-	SlowDisk = "slow-disk"
-	HangDisk = "hang-disk"
-	FillDisk = "fill-disk"
-	FailDisk = "fail-disk"
-	StarveVM = "starve-vm"
+	SlowDisk   = "slow-disk"
+	HangDisk   = "hang-disk"
+	FillDisk   = "fill-disk"
+	FailDisk   = "fail-disk"
+	StarveQEMU = "starve-vm"
 )
 
 // The disks of a host with Options.Frail.
@@ -77,8 +77,8 @@ func (g cpuGroup) writeFile(name, value string) error {
 	return os.WriteFile(filepath.Join(g.dir, name), []byte(value), 0o644)
 }
 
-func (l *Lab) starveVM(node string) (string, error) {
-	pid, err := l.VM(node)
+func (l *Lab) starveQEMU(node string) (string, error) {
+	pid, err := l.FindQEMU(node)
 	if err != nil {
 		return "", err
 	}

@@ -326,7 +326,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		t.networkBack = mended.Add(13 * time.Second) // colod notices the cable, and then waits 10 s
 	}
 	refusable := s.What == opFailover && s.Away != "" // without the witness a failover is refused, and the VM keeps running
-	if sr.Error == "" && !refusable && slices.Contains([]string{KillVM, KillNode, KillColod, opFailover}, s.What) && s.On != roleSpare {
+	if sr.Error == "" && !refusable && slices.Contains([]string{KillQEMU, KillNode, KillColod, opFailover}, s.What) && s.On != roleSpare {
 		// Nothing of the sort may pass unnoticed.
 		if err := t.awaitChange(ctx, before); err != nil {
 			sr.Error = err.Error()
@@ -590,7 +590,7 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 		f.Node = now.Speaker
 	case roleSecondary:
 		for _, n := range t.lab.Nodes() {
-			if _, err := t.lab.VM(n); n != now.Speaker && (kind != KillVM || err == nil) {
+			if _, err := t.lab.FindQEMU(n); n != now.Speaker && (kind != KillQEMU || err == nil) {
 				f.Node = n
 			}
 		}

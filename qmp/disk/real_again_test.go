@@ -24,6 +24,6 @@ func TestRealLogAfterTakeover(t *testing.T) {
 		a.write(0, 3, fmt.Sprint(2+round, "M"), "4k")
 		x.copyGuest()
 		x.checkpoint()
-		must.OK(t, log.BeginRound(testContext(t, time.Minute), a.vm.Monitor(), 2))
+		must.OK(t, log.BeginRound(testContext(t, time.Minute), a.qemu.Monitor(), 2))
 	}
 }

@@ -16,7 +16,7 @@ import (
 func (x *protection) logActivity() *Activity {
 	x.t.Helper()
 	x.flush()
-	a, err := x.p.layout.LogActivity(testContext(x.t, time.Minute), x.p.vm.Monitor(), x.session, x.sock()+"-log", func(err error) { x.t.Error(err) })
+	a, err := x.p.layout.LogActivity(testContext(x.t, time.Minute), x.p.qemu.Monitor(), x.session, x.sock()+"-log", func(err error) { x.t.Error(err) })
 	x.t.Cleanup(a.Close)
 	must.OK(x.t, err)
 	x.flush()
@@ -26,7 +26,7 @@ func (x *protection) logActivity() *Activity {
 func (x *protection) flush() {
 	x.t.Helper()
 	ctx := testContext(x.t, time.Minute)
-	must.OK(x.t, x.p.layout.FlushPrimary(ctx, Directly(x.p.vm.Monitor()), filepath.Join(x.p.vm.RunDir(), "snapshot")))
+	must.OK(x.t, x.p.layout.FlushPrimary(ctx, Directly(x.p.qemu.Monitor()), filepath.Join(x.p.qemu.RunDir(), "snapshot")))
 	must.OK(x.t, x.p.layout.FlushImages(ctx, x.sock()))
 }
 
@@ -34,7 +34,7 @@ func (x *protection) flush() {
 // ends both QEMUs.
 func (x *protection) copyChanges(other Trail) Copied {
 	x.t.Helper()
-	ctx, q := testContext(x.t, 2*time.Minute), x.p.vm.Monitor()
+	ctx, q := testContext(x.t, 2*time.Minute), x.p.qemu.Monitor()
 	log, _ := x.s.layout.ReadActivity()
 	changes, err := x.p.layout.ChangesSince(ctx, q, other, log)
 	must.OK(x.t, err)
@@ -83,10 +83,10 @@ func TestRealChangesAfterTakeover(t *testing.T) {
 	log := x.logActivity()
 	a.write(0, 2, "10M", "40M")
 	a.write(1, 2, "21M", "4k")
-	must.OK(t, log.BeginRound(ctx, a.vm.Monitor(), 2))
+	must.OK(t, log.BeginRound(ctx, a.qemu.Monitor(), 2))
 	a.write(1, 3, "21M", "4k") // the same block again, during the round
 	x.flush()
-	must.OK(t, log.EndRound(ctx, Directly(a.vm.Monitor()), 2))
+	must.OK(t, log.EndRound(ctx, Directly(a.qemu.Monitor()), 2))
 	if n := log.Size(); n != 1<<20 {
 		t.Errorf("the log has %d bytes after the round, want one region", n)
 	}
@@ -107,13 +107,13 @@ func TestRealChangesAfterTakeover(t *testing.T) {
 	for _, at := range []int64{21 << 20, 23 << 20, 25 << 20} {
 		a.overwrite(1, at, 1, 4096)
 	}
-	must.OK(t, b.layout.Record(ctx, b.vm.Monitor(), Trail{Session: x.session, Round: 2}))
+	must.OK(t, b.layout.Record(ctx, b.qemu.Monitor(), Trail{Session: x.session, Round: 2}))
 	x.takeOver()
 	b.write(1, 7, "37M", "100k")
 
 	for _, wrong := range []Trail{{x.session, 3, true}, {x.session, 0, true}, {"other", 2, true}} {
 		file, _ := a.layout.ReadActivity()
-		if _, err := b.layout.ChangesSince(ctx, b.vm.Monitor(), wrong, file); err == nil {
+		if _, err := b.layout.ChangesSince(ctx, b.qemu.Monitor(), wrong, file); err == nil {
 			t.Errorf("the trail %+v is accepted", wrong)
 		}
 	}
@@ -133,7 +133,7 @@ func TestRealChangesAfterBoot(t *testing.T) {
 	b.end()
 	b.overwrite(0, 21<<20, 1, 4096)
 	a.launch(false)
-	ctx, q := testContext(t, time.Minute), a.vm.Monitor()
+	ctx, q := testContext(t, time.Minute), a.qemu.Monitor()
 	must.OK(t, a.layout.RecordBoot(ctx, q, Trail{x.session, 1, true}))
 	a.write(0, 3, "23M", "4k")
 	if a.layout.RecordBoot(ctx, q, Trail{"late", 1, true}) == nil {
@@ -155,7 +155,7 @@ func TestRealChangesUnexplained(t *testing.T) {
 	b.end()
 	x.goOn()
 	b.overwrite(0, 20<<20, 9, 2<<20)
-	ctx, q := testContext(t, time.Minute), a.vm.Monitor()
+	ctx, q := testContext(t, time.Minute), a.qemu.Monitor()
 	changes, err := a.layout.ChangesSince(ctx, q, Trail{x.session, 1, false}, nil)
 	must.OK(t, err)
 	changes.Strict = true

@@ -69,7 +69,7 @@ func TestRealCompare(t *testing.T) {
 	a.reads(0, 0, "60M", "4k")
 	x.cut()
 	a.end()
-	if _, err := b.vm.LostHeartbeat(testContext(t, 60*time.Second)); err != nil {
+	if _, err := b.qemu.LostHeartbeat(testContext(t, 60*time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	b.end()
@@ -89,7 +89,7 @@ func TestRealCompareBroken(t *testing.T) {
 	a.launch(false)
 	a.write(0, 1, "0", "16M")
 	ctx := testContext(t, 120*time.Second)
-	q := a.vm.Monitor()
+	q := a.qemu.Monitor()
 	x := prepare(t, a, b)
 	c := x.compare()
 	c.Conn.Close()
@@ -105,7 +105,7 @@ func TestRealCompareBroken(t *testing.T) {
 	must.OK(t, a.layout.Leave(ctx, q))
 	b.end()
 
-	sock := filepath.Join(a.vm.RunDir(), "snapshot")
+	sock := filepath.Join(a.qemu.RunDir(), "snapshot")
 	must.OK(t, a.layout.MakeKept(ctx))
 	must.OK(t, a.layout.PrepareSnapshot(ctx, q))
 	must.OK(t, a.layout.TakeSnapshot(ctx, q))

@@ -21,7 +21,7 @@ func BenchmarkRealWrite(b *testing.B) {
 			p.launch(false)
 			p.write(0, 1, "0", "64M")
 			x := protect(b, p, s)
-			ctx, q := testContext(b, time.Hour), p.vm.Monitor()
+			ctx, q := testContext(b, time.Hour), p.qemu.Monitor()
 			var log *Activity
 			switch stack {
 			case "quorum":

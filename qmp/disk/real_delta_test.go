@@ -29,7 +29,7 @@ func TestRealLostInCopyOfChanges(t *testing.T) {
 	a.write(0, 1, "0", "32M")
 	a.write(1, 1, "0", "32M")
 	x, ctx := prepare(t, a, b), testContext(t, time.Minute)
-	q := watchedQMP{a.vm.Monitor(), func(command string, args obj) {
+	q := watchedQMP{a.qemu.Monitor(), func(command string, args obj) {
 		switch command {
 		case "blockdev-backup":
 			args["speed"] = 1 << 20
@@ -81,9 +81,9 @@ func TestRealPausedMirrorFails(t *testing.T) {
 	a.launch(false)
 	a.write(0, 1, "0", "1M")
 	x, ctx := prepare(t, a, b), testContext(t, time.Minute)
-	q := watchedQMP{a.vm.Monitor(), func(command string, _ obj) {
+	q := watchedQMP{a.qemu.Monitor(), func(command string, _ obj) {
 		if command == "blockdev-backup" {
-			must.OK(t, a.vm.Monitor().Run(ctx, "yank", obj{"instances": []obj{{"type": "block-node", "node-name": nodeMirror(0)}}}, nil))
+			must.OK(t, a.qemu.Monitor().Run(ctx, "yank", obj{"instances": []obj{{"type": "block-node", "node-name": nodeMirror(0)}}}, nil))
 			a.write(0, 2, "40M", "1M")
 		}
 	}}
@@ -102,13 +102,13 @@ func TestRealCopyOfChangesAwaitsItsEnd(t *testing.T) {
 		a.write(0, 1, "0", "1M")
 		x, ctx := prepare(t, a, b), testContext(t, time.Minute)
 		var first job
-		q := watchedQMP{a.vm.Monitor(), func(_ string, args obj) {
+		q := watchedQMP{a.qemu.Monitor(), func(_ string, args obj) {
 			if args["job-id"] != jobDelta(1) {
 				return
 			}
 			for first.Status != "pending" && first.Status != "concluded" {
 				var err error
-				first, _, err = findJob(ctx, a.vm.Monitor(), jobDelta(0))
+				first, _, err = findJob(ctx, a.qemu.Monitor(), jobDelta(0))
 				must.OK(t, err)
 			}
 			a.write(0, 2, "0", "64k")
@@ -146,7 +146,7 @@ func TestRealCopyIsWrittenOutFirst(t *testing.T) {
 	var steps []string
 	var flushes int64 // before the last command
 	last := ""
-	q := watchedQMP{a.vm.Monitor(), func(command string, _ obj) {
+	q := watchedQMP{a.qemu.Monitor(), func(command string, _ obj) {
 		if last == "blockdev-del" && x.flushes.Load() > flushes {
 			t.Error("the main loop has waited for a flush of the other disk")
 		}

@@ -103,7 +103,7 @@ func TestRealEarlyWrites(t *testing.T) {
 			x = protect(t, a, b)
 			b.reads(0, pattern, "0", "4k")
 			wantWait("the end of QEMU", writeEarly(), func() {
-				_ = a.vm.Monitor().Run(ctx, "quit", nil, nil) // QEMU may end before it replies
+				_ = a.qemu.Monitor().Run(ctx, "quit", nil, nil) // QEMU may end before it replies
 				for x.streamP.Stats().Conns > 0 && ctx.Err() == nil {
 					time.Sleep(time.Millisecond)
 				}

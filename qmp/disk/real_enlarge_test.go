@@ -27,7 +27,7 @@ func (h *host) resize(sizes ...int64) {
 // primary.
 func (h *host) enlarge(want ...int) {
 	h.t.Helper()
-	ctx, q := testContext(h.t, 60*time.Second), h.vm.Monitor()
+	ctx, q := testContext(h.t, 60*time.Second), h.qemu.Monitor()
 	pauses := 0
 	grown, err := h.layout.Enlarge(ctx, q, h.layout.Configured(), func() { pauses++ })
 	must.OK(h.t, err)
@@ -45,7 +45,7 @@ func (h *host) enlarge(want ...int) {
 // the sizes of the configuration.
 func (h *host) ordinary() {
 	h.t.Helper()
-	if st, err := h.vm.QueryStatus(testContext(h.t, 60*time.Second)); err != nil || !st.Running {
+	if st, err := h.qemu.QueryStatus(testContext(h.t, 60*time.Second)); err != nil || !st.Running {
 		h.t.Errorf("%s: the guest does not run: %+v, %v", h.name, st, err)
 	}
 	var want []string
@@ -66,7 +66,7 @@ func (h *host) ordinary() {
 // drive is the block node that the VM's device is on.
 func (h *host) drive(i int) (node string) {
 	h.t.Helper()
-	must.OK(h.t, h.vm.Monitor().Run(testContext(h.t, 60*time.Second), "qom-get", obj{"path": devicePath(i), "property": "drive"}, &node))
+	must.OK(h.t, h.qemu.Monitor().Run(testContext(h.t, 60*time.Second), "qom-get", obj{"path": devicePath(i), "property": "drive"}, &node))
 	return node
 }
 
@@ -84,7 +84,7 @@ func TestRealEnlargeConfined(t *testing.T) {
 	a.confined = true
 	a.makeImages()
 	a.launch(false)
-	if how, why := a.vm.Confined(); how != "yes" {
+	if how, why := a.qemu.Confined(); how != "yes" {
 		t.Fatalf("confined: %s, %s", how, why)
 	}
 	a.write(0, 1, "0", "1M")
@@ -146,7 +146,7 @@ func TestRealEnlargeInterrupted(t *testing.T) {
 	a.launch(false)
 	a.write(0, 1, "0", "1M")
 	a.write(1, 2, "0", "1M")
-	ctx, q := testContext(t, 120*time.Second), a.vm.Monitor()
+	ctx, q := testContext(t, 120*time.Second), a.qemu.Monitor()
 	ended := false
 	for n := 0; !ended; n++ {
 		a.resize(a.layout.Disks[0].Size+1<<20, a.layout.Disks[1].Size+1<<20)
@@ -154,7 +154,7 @@ func TestRealEnlargeInterrupted(t *testing.T) {
 		if ended = err == nil; !ended && !errors.Is(err, errKilled) {
 			t.Fatalf("after %d commands: %v", n, err)
 		}
-		if st, err := a.vm.QueryStatus(ctx); err != nil {
+		if st, err := a.qemu.QueryStatus(ctx); err != nil {
 			t.Fatal(err)
 		} else if on := a.drive(0); st.Running && on != nodeDisk(0) {
 			t.Errorf("after %d commands the guest runs on %s", n, on)
@@ -209,7 +209,7 @@ func TestRealEnlargeRefused(t *testing.T) {
 			continue // only some file systems, such as ext4, have a limit
 		}
 		a.resize(c.size)
-		grown, err := a.layout.Enlarge(testContext(t, 60*time.Second), a.vm.Monitor(), a.layout.Configured(), func() { t.Error("the guest is paused") })
+		grown, err := a.layout.Enlarge(testContext(t, 60*time.Second), a.qemu.Monitor(), a.layout.Configured(), func() { t.Error("the guest is paused") })
 		if err == nil || !strings.Contains(err.Error(), c.want) || len(grown) > 0 {
 			t.Errorf("%d bytes: %+v, %v", c.size, grown, err)
 		}
@@ -226,7 +226,7 @@ func TestRealStartWithoutEnlargement(t *testing.T) {
 	a.makeImages()
 	a.resize(1 << 62) // beyond the format
 	a.launch(false)
-	if err := a.layout.Look(testContext(t, 60*time.Second), a.vm.Monitor()); err != nil || a.layout.Sizes()[0] != testSize {
+	if err := a.layout.Look(testContext(t, 60*time.Second), a.qemu.Monitor()); err != nil || a.layout.Sizes()[0] != testSize {
 		t.Errorf("the VM has disks of %v bytes: %v", a.layout.Sizes(), err)
 	}
 }
@@ -279,7 +279,7 @@ func TestRealEnlargeDevice(t *testing.T) {
 	a.launch(false)
 	a.write(0, 1, "0", "1M")
 	a.resize(2 * testSize)
-	if _, err := a.layout.Enlarge(testContext(t, 60*time.Second), a.vm.Monitor(), a.layout.Configured(), func() { t.Error("the guest is paused") }); err == nil ||
+	if _, err := a.layout.Enlarge(testContext(t, 60*time.Second), a.qemu.Monitor(), a.layout.Configured(), func() { t.Error("the guest is paused") }); err == nil ||
 		!strings.Contains(err.Error(), "lvextend") {
 		t.Errorf("the device is too small: %v", err)
 	}

@@ -72,13 +72,13 @@ func TestRealSecondaryFull(t *testing.T) {
 		b.layout.Disks[0].Size = testSize
 		must.OK(t, os.Truncate(b.layout.Disks[0].Path, testSize))
 		x := prepareUnchecked(t, a, b)
-		_, err = a.layout.Start(testContext(t, 60*time.Second), a.vm.Monitor(), Sync{Sock: x.sock(), Session: x.session})
+		_, err = a.layout.Start(testContext(t, 60*time.Second), a.qemu.Monitor(), Sync{Sock: x.sock(), Session: x.session})
 		if err == nil || !strings.Contains(err.Error(), "No space left on device") {
 			t.Fatalf("copy: %v", err)
 		}
 		t.Log(err)
 		x.streamP.Cut()
-		must.OK(t, a.layout.Leave(testContext(t, 60*time.Second), a.vm.Monitor()))
+		must.OK(t, a.layout.Leave(testContext(t, 60*time.Second), a.qemu.Monitor()))
 		a.write(0, 2, "0", "1M")
 		a.reads(0, 2, "0", "1M")
 	})
@@ -101,7 +101,7 @@ func TestRealSecondaryFull(t *testing.T) {
 			x := prepareUnchecked(t, a, b)
 			x.copyDisks()
 			x.copyGuest()
-			ev := a.vm.Subscribe(0)
+			ev := a.qemu.Subscribe(0)
 			defer ev.Close()
 			a.write(0, 1, "0", "16M")
 			select {
@@ -147,7 +147,7 @@ func TestRealPrimaryFull(t *testing.T) {
 	a.layout.Disks[0].Path = filepath.Join(small, "disk.raw")
 	a.makeImages()
 	a.launch(false)
-	ev := a.vm.Subscribe(0)
+	ev := a.qemu.Subscribe(0)
 	defer ev.Close()
 	wantFailure := func(state string) {
 		t.Helper()
@@ -194,12 +194,12 @@ func TestRealLostConnection(t *testing.T) {
 			a.makeImages()
 			a.launch(false)
 			x := protect(t, a, b)
-			ev := a.vm.Subscribe(0)
+			ev := a.qemu.Subscribe(0)
 			defer ev.Close()
 			if c.freeze {
-				must.OK(t, unix.Kill(b.vm.PID(), unix.SIGSTOP))
+				must.OK(t, unix.Kill(b.qemu.PID(), unix.SIGSTOP))
 				line := `qemu-io -d /machine/peripheral/disk0/virtio-backend "aio_write -P 5 0 8M"`
-				must.OK(t, a.vm.Monitor().Run(testContext(t, 30*time.Second), "human-monitor-command", obj{"command-line": line}, nil))
+				must.OK(t, a.qemu.Monitor().Run(testContext(t, 30*time.Second), "human-monitor-command", obj{"command-line": line}, nil))
 				x.goOn()
 			} else {
 				x.streamS.Cut()
@@ -231,8 +231,8 @@ func TestRealLostInCopy(t *testing.T) {
 	must.OK(t, b.layout.BeginCopy(x.session, "a"))
 	ctx, cancel := context.WithCancel(testContext(t, 60*time.Second))
 	defer cancel()
-	_, err := a.layout.Start(ctx, a.vm.Monitor(), Sync{Sock: x.sock(), Session: x.session, Progress: func(p Progress) {
-		if p.Done > 0 && b.vm != nil {
+	_, err := a.layout.Start(ctx, a.qemu.Monitor(), Sync{Sock: x.sock(), Session: x.session, Progress: func(p Progress) {
+		if p.Done > 0 && b.qemu != nil {
 			b.end()
 		}
 	}})
@@ -241,7 +241,7 @@ func TestRealLostInCopy(t *testing.T) {
 	}
 	t.Log(err)
 	x.cut()
-	must.OK(t, a.layout.Leave(testContext(t, 60*time.Second), a.vm.Monitor()))
+	must.OK(t, a.layout.Leave(testContext(t, 60*time.Second), a.qemu.Monitor()))
 	a.write(0, 2, "0", "1M")
 	// The other host's image is neither the old nor the new one, and is not started from.
 	if err := b.tryLaunch(testContext(t, 60*time.Second), false); !errors.Is(err, ErrUnfinished) {
@@ -275,12 +275,12 @@ func TestRealDeadAfterTakeOver(t *testing.T) {
 			} else {
 				a.end()
 				x.takeOver()
-				must.OK(t, b.layout.AwaitCommit(testContext(t, 60*time.Second), b.vm.Monitor()))
+				must.OK(t, b.layout.AwaitCommit(testContext(t, 60*time.Second), b.qemu.Monitor()))
 				b.write(0, 4, "2M", "64k")
 				b.write(0, 5, "1M", "64k") // over what the overlay, closed by now, still holds
 			}
 			b.end()
-			if a.vm != nil {
+			if a.qemu != nil {
 				a.end()
 			}
 			b.launch(false)
@@ -416,8 +416,8 @@ func TestRealStalledDisk(t *testing.T) {
 			mend := func() { _ = unix.Kill(pid, unix.SIGCONT) }
 			defer mend() // a QEMU whose disk hangs does not end
 			line := `qemu-io -d /machine/peripheral/disk0/virtio-backend "aio_write -P 5 0 64k"`
-			must.OK(t, a.vm.Monitor().Run(testContext(t, 30*time.Second), "human-monitor-command", obj{"command-line": line}, nil))
-			if err := a.vm.Stop(testContext(t, 5*time.Second)); !errors.Is(err, qmp.ErrNoReply) {
+			must.OK(t, a.qemu.Monitor().Run(testContext(t, 30*time.Second), "human-monitor-command", obj{"command-line": line}, nil))
+			if err := a.qemu.Stop(testContext(t, 5*time.Second)); !errors.Is(err, qmp.ErrNoReply) {
 				t.Errorf("the guest is stopped although a request is under way: %v", err)
 			}
 			n := x.streamP.Unanswered()
@@ -430,7 +430,7 @@ func TestRealStalledDisk(t *testing.T) {
 			} else {
 				x.cut()
 			}
-			if s, err := a.vm.QueryStatus(testContext(t, 60*time.Second)); err != nil || s.Running {
+			if s, err := a.qemu.QueryStatus(testContext(t, 60*time.Second)); err != nil || s.Running {
 				t.Errorf("afterwards the VM says %+v, %v", s, err)
 			}
 		})

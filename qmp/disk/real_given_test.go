@@ -28,7 +28,7 @@ func TestRealGiven(t *testing.T) {
 			x.p.write(n%2, byte(60+n), fmt.Sprintf("%dk", 64*(n*37%900)+4), "20k")
 			x.s.write(n%2, byte(90+n), fmt.Sprintf("%dk", 64*(n*41%900)+8), "70k")
 		}
-		must.OK(t, x.p.vm.Stop(testContext(t, 60*time.Second)))
+		must.OK(t, x.p.qemu.Stop(testContext(t, 60*time.Second)))
 		must.OK(t, x.p.layout.Given(x.session))
 		x.given = true
 		x.takeOver()
@@ -50,13 +50,13 @@ func TestRealGiven(t *testing.T) {
 	if err != nil || o.Given == "" {
 		t.Fatalf("offered: %+v, %v", o, err)
 	}
-	_, err = b.layout.Start(testContext(t, 120*time.Second), b.vm.Monitor(), Sync{Sock: x.sock(), Session: x.session, Compare: x.compare(), Given: o.Given})
+	_, err = b.layout.Start(testContext(t, 120*time.Second), b.qemu.Monitor(), Sync{Sock: x.sock(), Session: x.session, Compare: x.compare(), Given: o.Given})
 	var damage *DamageError
 	if want := []Part{{1, nbd.Range{Off: 50 << 20, Len: blockSize}}}; !errors.As(err, &damage) || !slices.Equal(damage.Differs, want) {
 		t.Errorf("damaged: %v, %+v, want %v", err, damage, want)
 	}
 	x.cut()
-	must.OK(t, b.layout.Leave(testContext(t, 60*time.Second), b.vm.Monitor()))
+	must.OK(t, b.layout.Leave(testContext(t, 60*time.Second), b.qemu.Monitor()))
 	a.end()
 	a.damage(1, 32) // finds the good content, or fails
 }

@@ -40,7 +40,7 @@ func TestRealCopyGivesWay(t *testing.T) {
 		if compares {
 			s.Compare = x.compare()
 		}
-		q := &busyGuest{QMP: a.vm.Monitor(), began: time.Now(), ran: map[string]int{}}
+		q := &busyGuest{QMP: a.qemu.Monitor(), began: time.Now(), ran: map[string]int{}}
 		done, err := a.layout.Start(testContext(t, time.Minute), q, s)
 		must.OK(t, err)
 		if done.Changed != compares || q.ran["job-pause"] == 0 {

@@ -60,7 +60,7 @@ func (h *host) boots(source string) {
 func (h *host) goesOn() {
 	h.t.Helper()
 	said := func() []byte {
-		b, err := os.ReadFile(filepath.Join(h.vm.RunDir(), qmp.FileConsole))
+		b, err := os.ReadFile(filepath.Join(h.qemu.RunDir(), qmp.FileConsole))
 		must.OK(h.t, err)
 		return b
 	}

@@ -22,7 +22,7 @@ func TestRealLossOfSecondary(t *testing.T) {
 		b.reads(0, byte(10+gen), "40M", "1M")
 		if gen > 0 { // one interval or more has passed
 			for range gen + 1 {
-				must.OK(t, a.layout.Renew(ctx, a.vm.Monitor(), x.session))
+				must.OK(t, a.layout.Renew(ctx, a.qemu.Monitor(), x.session))
 			}
 		}
 		b.write(0, 99, "50M", "1M") // the secondary may be ahead; its own writes are dropped with it
@@ -49,7 +49,7 @@ func TestRealLossOfSecondary(t *testing.T) {
 	x.checkpoint()
 	x.cut()
 	b.end()
-	if _, err := a.vm.LostHeartbeat(ctx); err != nil {
+	if _, err := a.qemu.LostHeartbeat(ctx); err != nil {
 		t.Fatal(err)
 	}
 	a.end()

@@ -31,7 +31,7 @@ func (x *protection) awaitOpen(off int64) {
 // to a region that was open before a round or a snapshot replaced the trap.
 func TestRealOpenedTrap(t *testing.T) {
 	a, _, x := filledPair(t, Raw)
-	ctx, q := testContext(t, time.Minute), a.vm.Monitor()
+	ctx, q := testContext(t, time.Minute), a.qemu.Monitor()
 	log := x.logActivity()
 	open := func(mib int64) {
 		a.write(0, 2, fmt.Sprint(mib, "M"), "4k")

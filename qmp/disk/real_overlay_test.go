@@ -95,7 +95,7 @@ func TestRealHeldWrites(t *testing.T) {
 			a.makeImages()
 			a.launch(false)
 			x, ctx := protect(t, a, b), testContext(t, time.Minute)
-			must.OK(t, b.layout.HoldWrites(ctx, b.vm.Monitor(), true))
+			must.OK(t, b.layout.HoldWrites(ctx, b.qemu.Monitor(), true))
 			began := time.Now()
 			if grown := b.queueWrites(1, 0); grown > 2+int64(time.Since(began).Seconds()) {
 				t.Errorf("%d MiB were written in the hold", grown)
@@ -103,7 +103,7 @@ func TestRealHeldWrites(t *testing.T) {
 			x.checkpoint()
 			b.reads(0, 0, "0", "16M")
 			b.queueWrites(2, 0)
-			must.OK(t, b.layout.EndHold(ctx, b.vm.Monitor()))
+			must.OK(t, b.layout.EndHold(ctx, b.qemu.Monitor()))
 			for b.layout.MeasureOverlays() < 16<<20 {
 				must.OK(t, bounded.Sleep(ctx, pollInterval))
 			}
@@ -121,8 +121,8 @@ func TestRealTakeoverHoldsWrites(t *testing.T) {
 	a.end()
 	x.cut()
 	ctx := testContext(t, time.Minute)
-	must.OK(t, b.layout.StopExport(ctx, b.vm.Monitor()))
-	must.OK(t, b.layout.Promote(ctx, watchedQMP{b.vm.Monitor(), func(command string, _ obj) {
+	must.OK(t, b.layout.StopExport(ctx, b.qemu.Monitor()))
+	must.OK(t, b.layout.Promote(ctx, watchedQMP{b.qemu.Monitor(), func(command string, _ obj) {
 		if command != "blockdev-reopen" { // the last one before the sync
 			return
 		}
@@ -136,7 +136,7 @@ func TestRealTakeoverHoldsWrites(t *testing.T) {
 			Limit int `json:"iops_wr"`
 		}
 	}
-	must.OK(t, b.vm.Monitor().Run(ctx, "query-block", nil, &devices))
+	must.OK(t, b.qemu.Monitor().Run(ctx, "query-block", nil, &devices))
 	if len(devices) != 1 || devices[0].Inserted.Limit != 0 {
 		t.Errorf("the VM is about to run alone with %+v", devices)
 	}

@@ -41,7 +41,7 @@ func newPoweredHost(t *testing.T, name, kind string, formats ...string) *powered
 // reboot follows a cut.
 func (h *poweredHost) reboot() {
 	h.t.Helper()
-	if h.vm != nil {
+	if h.qemu != nil {
 		h.end()
 	}
 	must.OK(h.t, h.volume.Remount(h.t.Context()))
@@ -78,7 +78,7 @@ func TestRealPowerCutInTakeOver(t *testing.T) {
 				both(func(i int) { a.write(i, 4, "2M", "64k"); a.io(i, "flush") }) // the survivor never writes disk 1
 				a.end()
 				x.cut()
-				q := b.vm.Monitor()
+				q := b.qemu.Monitor()
 				switch step {
 				case "promoted", "half committed":
 					must.OK(t, errors.Join(b.layout.StopExport(ctx, q), b.layout.Promote(ctx, q)))
@@ -136,10 +136,10 @@ func TestRealEndDuringCommit(t *testing.T) {
 			a.io(0, "flush")
 			a.end()
 			x.takeOver()
-			busy, err := b.layout.Secondary(ctx, b.vm.Monitor())
+			busy, err := b.layout.Secondary(ctx, b.qemu.Monitor())
 			must.OK(t, err)
 			if end == "quit" {
-				_ = b.vm.Monitor().Run(ctx, "quit", nil, nil) // it may end before it answers
+				_ = b.qemu.Monitor().Run(ctx, "quit", nil, nil) // it may end before it answers
 				must.OK(t, b.layout.Quitting())
 				for b.layout.InUse() {
 					must.OK(t, bounded.Sleep(ctx, pollInterval))

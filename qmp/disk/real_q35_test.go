@@ -23,8 +23,8 @@ func TestRealQ35(t *testing.T) {
 	p.goesOn()
 	for range 2 {
 		paused := 0
-		must.OK(t, p.vm.MakeCopyable(testContext(t, time.Minute), func() { paused++ }))
-		if paused != 1 && p.vm.Version().Less(11, 1, 0) {
+		must.OK(t, p.qemu.MakeCopyable(testContext(t, time.Minute), func() { paused++ }))
+		if paused != 1 && p.qemu.Version().Less(11, 1, 0) {
 			t.Errorf("%s: the guest was paused %d times", p.name, paused)
 		}
 		x := protect(t, p, s)
@@ -36,7 +36,7 @@ func TestRealQ35(t *testing.T) {
 		x.takeOver()
 		x.committed()
 		s.goesOn()
-		must.OK(t, s.vm.SystemReset(testContext(t, time.Minute))) // its firmware maps the registers again
+		must.OK(t, s.qemu.SystemReset(testContext(t, time.Minute))) // its firmware maps the registers again
 		s.goesOn()
 		p, s = s, p
 	}
@@ -54,10 +54,10 @@ func TestRealQ35Reboot(t *testing.T) {
 	p.goesOn()
 	for range need.Amount(2, 30) {
 		ctx := testContext(t, 2*time.Minute)
-		must.OK(t, p.vm.MakeCopyable(ctx, func() {}))
+		must.OK(t, p.qemu.MakeCopyable(ctx, func() {}))
 		x := protect(t, p, s)
-		must.OK(t, p.vm.SystemReset(ctx))
-		must.OK(t, s.vm.SystemReset(ctx)) // as when the VM reboots itself, in lockstep
+		must.OK(t, p.qemu.SystemReset(ctx))
+		must.OK(t, s.qemu.SystemReset(ctx)) // as when the VM reboots itself, in lockstep
 		for range 10 {
 			x.checkpoint()
 			time.Sleep(20 * time.Millisecond)
@@ -71,9 +71,9 @@ func TestRealQ35Reboot(t *testing.T) {
 		}
 		t.Logf("a checkpoint takes %v", pauses/3)
 
-		must.OK(t, p.vm.TriggerCheckpoint(ctx))
+		must.OK(t, p.qemu.TriggerCheckpoint(ctx))
 		time.Sleep(rand.N(pauses / 3))
-		must.OK(t, p.vm.SystemReset(ctx))
+		must.OK(t, p.qemu.SystemReset(ctx))
 		time.Sleep(rand.N(pauses / 3))
 		p.end()
 		x.takeOver()

@@ -57,14 +57,14 @@ func TestRealCommitWithoutRoom(t *testing.T) {
 			}
 			a.end()
 			x.takeOver()
-			q, pattern := b.vm.Monitor(), byte(3)
+			q, pattern := b.qemu.Monitor(), byte(3)
 			useDisk := func() {
 				t.Helper()
 				b.reads(0, 1, "0", "2M")
 				b.reads(0, pattern, "8M", "4M")
 				pattern++
 				b.write(0, pattern, "8M", "4M")
-				if st, err := b.vm.QueryStatus(ctx); err != nil || !st.Running {
+				if st, err := b.qemu.QueryStatus(ctx); err != nil || !st.Running {
 					t.Fatalf("%+v, %v", st, err)
 				}
 			}

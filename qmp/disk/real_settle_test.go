@@ -19,7 +19,7 @@ func (h *host) countCompleted() int {
 			Writes int `json:"wr_operations"`
 		}
 	}
-	must.OK(h.t, h.vm.Monitor().Run(testContext(h.t, time.Minute), "query-blockstats", nil, &devices))
+	must.OK(h.t, h.qemu.Monitor().Run(testContext(h.t, time.Minute), "query-blockstats", nil, &devices))
 	return devices[0].Stats.Writes
 }
 
@@ -29,7 +29,7 @@ func TestRealSettle(t *testing.T) {
 	const writes, length = 400, 128 << 10
 	a, b, x := sizedPair(t, testSize)
 	x.logActivity()
-	ctx, q := testContext(t, 2*time.Minute), a.vm.Monitor()
+	ctx, q := testContext(t, 2*time.Minute), a.qemu.Monitor()
 	sent, completed, began := x.streamP.Stats().Out, a.countCompleted(), time.Now()
 	must.OK(t, diskflow.Settle(ctx, q, func() bool { return x.streamP.Unanswered() != 0 }, func(context.Context) error {
 		for n := range writes {

@@ -20,7 +20,7 @@ import (
 // 0, limits what is kept for a disk.
 func (h *host) snapshot(limit int64) (sock string, disks []SnapshotDisk) {
 	h.t.Helper()
-	ctx, q := testContext(h.t, 60*time.Second), h.vm.Monitor()
+	ctx, q := testContext(h.t, 60*time.Second), h.qemu.Monitor()
 	server := filepath.Join(h.dir, "snapshot")
 	err := h.layout.MakeKept(ctx)
 	if err == nil && limit > 0 {
@@ -62,13 +62,13 @@ func (h *host) snapshotPaused(sock string) {
 	h.t.Helper()
 	ctx := testContext(h.t, 60*time.Second)
 	must.OK(h.t, h.layout.MakeKept(ctx))
-	_, err := h.vm.SaveState(ctx, io.Discard, func(ctx context.Context) error { return h.layout.SnapshotPaused(ctx, h.vm.Monitor(), sock) })
+	_, err := h.qemu.SaveState(ctx, io.Discard, func(ctx context.Context) error { return h.layout.SnapshotPaused(ctx, h.qemu.Monitor(), sock) })
 	must.OK(h.t, err)
 }
 
 func (h *host) dropSnapshot() {
 	h.t.Helper()
-	must.OK(h.t, h.layout.DropSnapshot(testContext(h.t, 60*time.Second), h.vm.Monitor()))
+	must.OK(h.t, h.layout.DropSnapshot(testContext(h.t, 60*time.Second), h.qemu.Monitor()))
 	left, err := filepath.Glob(filepath.Join(h.layout.Dir, "*kept*"))
 	if err != nil || len(left) > 0 {
 		h.t.Errorf("left of the snapshot: %q, %v", left, err)
@@ -78,7 +78,7 @@ func (h *host) dropSnapshot() {
 // graph is the names of QEMU's block nodes, without those that QEMU has named.
 func (h *host) graph() []string {
 	h.t.Helper()
-	ns, err := nodes(testContext(h.t, 30*time.Second), h.vm.Monitor())
+	ns, err := nodes(testContext(h.t, 30*time.Second), h.qemu.Monitor())
 	must.OK(h.t, err)
 	var names []string
 	for n := range ns {
@@ -169,10 +169,10 @@ func TestRealSnapshot(t *testing.T) {
 	b.reads(0, 9, "0", "64k")
 
 	// Its disks go with its memory, and are copied to the other host as ever.
-	sock = filepath.Join(b.vm.RunDir(), "snapshot") // which all share
+	sock = filepath.Join(b.qemu.RunDir(), "snapshot") // which all share
 	b.snapshotPaused(sock)
 	b.write(0, 10, "0", "64k")
-	disks, err := b.layout.OfferSnapshot(testContext(t, 60*time.Second), b.vm.Monitor(), sock)
+	disks, err := b.layout.OfferSnapshot(testContext(t, 60*time.Second), b.qemu.Monitor(), sock)
 	must.OK(t, err)
 	holds(t, source(0), "9", "0", "64k")
 	x = protect(t, b, a)

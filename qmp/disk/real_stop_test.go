@@ -16,7 +16,7 @@ func TestRealStopDuringAHandshake(t *testing.T) {
 	a := newHost(t, "a", Raw)
 	a.makeImages()
 	a.launch(false)
-	ctx, q, sock := testContext(t, 20*time.Second), a.vm.Monitor(), filepath.Join(t.TempDir(), "s")
+	ctx, q, sock := testContext(t, 20*time.Second), a.qemu.Monitor(), filepath.Join(t.TempDir(), "s")
 	must.OK(t, listen(ctx, q, sock))
 	greeted, ended := make(chan struct{}), make(chan error, 1)
 	go func() {

@@ -15,7 +15,7 @@ func TestRealMirrorIsSynchronous(t *testing.T) {
 	a.makeImages()
 	a.launch(false)
 	x := prepare(t, a, b)
-	ctx, q := testContext(t, 2*time.Minute), a.vm.Monitor()
+	ctx, q := testContext(t, 2*time.Minute), a.qemu.Monitor()
 	attached := false
 	_, err := a.layout.Start(ctx, q, Sync{Sock: x.sock(), Session: x.session, Attach: func() {
 		attached = true

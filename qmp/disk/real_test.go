@@ -81,7 +81,7 @@ type host struct {
 	name   string
 	dir    string
 	layout *Layout
-	vm     *qmp.VM
+	qemu   *qmp.QEMU
 
 	unchecked bool // launch without the check
 	confined  bool // QEMU is in a sandbox, as colod starts it
@@ -145,37 +145,37 @@ func (h *host) tryLaunch(ctx context.Context, incoming bool) error {
 	if h.confined {
 		reach = nil
 	}
-	vm, err := qmp.Launch(ctx, qmp.VMConfig{
+	qemu, err := qmp.Launch(ctx, qmp.QEMUConfig{
 		Name: "guest", Binary: os.Getenv("COLOD_QEMU"), Machine: h.machine, Accel: qmp.TCG, Memory: 64 << 20, RunDir: filepath.Join(h.dir, "vm"), Env: []string{"LD_PRELOAD=" + so},
 		Args: slices.Concat(h.layout.Args(incoming), h.devices, []string{"-compat", "deprecated-input=reject"}), Reach: reach,
 	}, incoming)
 	if err != nil {
 		return err
 	}
-	h.vm = vm
-	h.t.Cleanup(func() { h.kill(vm) })
-	return h.layout.Look(ctx, vm.Monitor())
+	h.qemu = qemu
+	h.t.Cleanup(func() { h.kill(qemu) })
+	return h.layout.Look(ctx, qemu.Monitor())
 }
 
-func (h *host) kill(vm *qmp.VM) {
+func (h *host) kill(qemu *qmp.QEMU) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	if err := vm.Kill(ctx); err != nil {
+	if err := qemu.Kill(ctx); err != nil {
 		h.t.Error(err)
 	}
-	vm.Close()
+	qemu.Close()
 }
 
 // end kills the host's QEMU.
 func (h *host) end() {
-	h.kill(h.vm)
-	h.vm = nil
+	h.kill(h.qemu)
+	h.qemu = nil
 }
 
 // io lets QEMU's tester do something through the VM's device, and returns what it said.
 func (h *host) io(disk int, command string) string {
 	h.t.Helper()
-	log := filepath.Join(h.vm.RunDir(), qmp.FileLog)
+	log := filepath.Join(h.qemu.RunDir(), qmp.FileLog)
 	before, err := os.ReadFile(log)
 	must.OK(h.t, err)
 	device := devicePath(disk)
@@ -184,7 +184,7 @@ func (h *host) io(disk int, command string) string {
 	}
 	line := fmt.Sprintf("qemu-io -d %s %q", device, command)
 	var out string
-	must.OK(h.t, h.vm.Monitor().Run(testContext(h.t, 60*time.Second), "human-monitor-command", obj{"command-line": line}, &out))
+	must.OK(h.t, h.qemu.Monitor().Run(testContext(h.t, 60*time.Second), "human-monitor-command", obj{"command-line": line}, &out))
 	after, err := os.ReadFile(log)
 	must.OK(h.t, err)
 	return strings.TrimSpace(out + string(after[len(before):]))
@@ -241,8 +241,8 @@ func prepare(t testing.TB, p, s *host) *protection {
 	sessions++
 	x := &protection{t: t, p: p, s: s, session: fmt.Sprintf("t-%d", sessions)}
 	s.launch(true)
-	server := filepath.Join(s.vm.RunDir(), "nbd-"+x.session)
-	must.OK(t, s.layout.Export(ctx, s.vm.Monitor(), server))
+	server := filepath.Join(s.qemu.RunDir(), "nbd-"+x.session)
+	must.OK(t, s.layout.Export(ctx, s.qemu.Monitor(), server))
 	x.refused = make(chan error, 16)
 	x.streamS = NewSecondaryStream(func(err error) {
 		select {
@@ -281,14 +281,14 @@ func (c *flushCounter) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (x *protection) sock() string { return filepath.Join(x.p.vm.RunDir(), "disk-"+x.session) }
+func (x *protection) sock() string { return filepath.Join(x.p.qemu.RunDir(), "disk-"+x.session) }
 
 // compare is what lets the two hosts compare their images.
 func (x *protection) compare() *Compare {
 	ctx := testContext(x.t, 120*time.Second)
 	a, b := conntest.Loopback(x.t)
 	secret := [sha256.Size]byte{7}
-	done, layout, sock := make(chan struct{}), x.s.layout, filepath.Join(x.s.vm.RunDir(), "nbd-"+x.session) // QEMU may end meanwhile
+	done, layout, sock := make(chan struct{}), x.s.layout, filepath.Join(x.s.qemu.RunDir(), "nbd-"+x.session) // QEMU may end meanwhile
 	go func() {
 		defer close(done)
 		defer b.Close()
@@ -300,7 +300,7 @@ func (x *protection) compare() *Compare {
 		}
 	}()
 	x.t.Cleanup(func() { a.Close(); <-done })
-	return &Compare{Conn: a, Secret: secret, Server: filepath.Join(x.p.vm.RunDir(), "snapshot")}
+	return &Compare{Conn: a, Secret: secret, Server: filepath.Join(x.p.qemu.RunDir(), "snapshot")}
 }
 
 // copyDisks is the first part of protect; it returns whether only changes were copied, and how many
@@ -310,7 +310,7 @@ func (x *protection) copyDisks() (changed bool, bytes uint64) {
 	ctx := testContext(x.t, 120*time.Second)
 	o, err := x.s.layout.Offer()
 	must.OK(x.t, err)
-	q := x.p.vm.Monitor()
+	q := x.p.qemu.Monitor()
 	since := ""
 	if ok, err := x.p.layout.Knows(ctx, q, o.Base); err != nil {
 		x.t.Fatal(err)
@@ -341,10 +341,10 @@ func (x *protection) copyGuest() {
 	t.Helper()
 	ctx := testContext(t, 120*time.Second)
 	a, b := conntest.Loopback(t)
-	in := filepath.Join(x.s.vm.RunDir(), "mem-"+x.session)
-	out := filepath.Join(x.p.vm.RunDir(), "mem-"+x.session)
-	must.OK(t, x.s.vm.PrepareSecondary(ctx, in))
-	beforeLoad, err := x.s.vm.BeforeLoad(ctx)
+	in := filepath.Join(x.s.qemu.RunDir(), "mem-"+x.session)
+	out := filepath.Join(x.p.qemu.RunDir(), "mem-"+x.session)
+	must.OK(t, x.s.qemu.PrepareSecondary(ctx, in))
+	beforeLoad, err := x.s.qemu.BeforeLoad(ctx)
 	must.OK(t, err)
 	if x.rs, err = relay.NewSecondary(ctx, b, in, relay.Options{BeforeLoad: beforeLoad}); err != nil {
 		t.Fatal(err)
@@ -354,7 +354,7 @@ func (x *protection) copyGuest() {
 		t.Fatal(err)
 	}
 	t.Cleanup(x.rp.Cut)
-	if _, err := x.p.vm.StartColo(ctx, out); err != nil {
+	if _, err := x.p.qemu.StartColo(ctx, out); err != nil {
 		t.Fatal(err)
 	}
 	// What a checkpoint empties need not be written out first.
@@ -373,7 +373,7 @@ func (h *host) unflushed() (names []string) {
 			No bool `json:"no-flush"`
 		}
 	}
-	must.OK(h.t, h.vm.Monitor().Run(testContext(h.t, 60*time.Second), "query-named-block-nodes", obj{"flat": true}, &nodes))
+	must.OK(h.t, h.qemu.Monitor().Run(testContext(h.t, 60*time.Second), "query-named-block-nodes", obj{"flat": true}, &nodes))
 	for _, n := range nodes {
 		if n.Cache.No {
 			names = append(names, n.Name)
@@ -391,7 +391,7 @@ func (x *protection) checkpoint() {
 		x.t.Errorf("refused: %v", err)
 	default:
 	}
-	if _, err := x.p.vm.Checkpoint(testContext(x.t, 60*time.Second)); err != nil {
+	if _, err := x.p.qemu.Checkpoint(testContext(x.t, 60*time.Second)); err != nil {
 		x.t.Fatal(err)
 	}
 }
@@ -411,20 +411,20 @@ func (x *protection) takeOver() {
 	ctx := testContext(x.t, 60*time.Second)
 	x.cut()
 	began := time.Now()
-	must.OK(x.t, x.s.layout.StopExport(ctx, x.s.vm.Monitor()))
+	must.OK(x.t, x.s.layout.StopExport(ctx, x.s.qemu.Monitor()))
 	if x.given {
-		must.OK(x.t, x.s.layout.Taken(ctx, x.s.vm.Monitor(), x.session))
+		must.OK(x.t, x.s.layout.Taken(ctx, x.s.qemu.Monitor(), x.session))
 	}
-	must.OK(x.t, x.s.layout.Promote(ctx, x.s.vm.Monitor()))
+	must.OK(x.t, x.s.layout.Promote(ctx, x.s.qemu.Monitor()))
 	if n := x.s.unflushed(); len(n) > 0 {
 		x.t.Errorf("the guest is about to run alone, and %q are not written out", n)
 	}
-	if _, err := x.s.vm.LostHeartbeat(ctx); err != nil {
+	if _, err := x.s.qemu.LostHeartbeat(ctx); err != nil {
 		x.t.Fatal(err)
 	}
 	x.t.Logf("session %s: taken over in %v", x.session, time.Since(began))
-	must.OK(x.t, x.s.layout.Leave(ctx, x.s.vm.Monitor()))
-	if st, err := x.s.vm.QueryStatus(ctx); err != nil || !st.Running {
+	must.OK(x.t, x.s.layout.Leave(ctx, x.s.qemu.Monitor()))
+	if st, err := x.s.qemu.QueryStatus(ctx); err != nil || !st.Running {
 		x.t.Fatalf("guest does not run: %+v, %v", st, err)
 	}
 }
@@ -433,7 +433,7 @@ func (x *protection) committed() {
 	x.t.Helper()
 	ctx := testContext(x.t, 60*time.Second)
 	began := time.Now()
-	must.OK(x.t, x.s.layout.AwaitCommit(ctx, x.s.vm.Monitor()))
+	must.OK(x.t, x.s.layout.AwaitCommit(ctx, x.s.qemu.Monitor()))
 	x.t.Logf("session %s: overlays committed after %v", x.session, time.Since(began))
 	must.OK(x.t, x.s.layout.Committed())
 }
@@ -443,11 +443,11 @@ func (x *protection) goOn() {
 	x.t.Helper()
 	ctx := testContext(x.t, 60*time.Second)
 	x.cut()
-	if _, err := x.p.vm.LostHeartbeat(ctx); err != nil {
+	if _, err := x.p.qemu.LostHeartbeat(ctx); err != nil {
 		x.t.Fatal(err)
 	}
-	must.OK(x.t, x.p.layout.Leave(ctx, x.p.vm.Monitor()))
-	if st, err := x.p.vm.QueryStatus(ctx); err != nil || !st.Running {
+	must.OK(x.t, x.p.layout.Leave(ctx, x.p.qemu.Monitor()))
+	if st, err := x.p.qemu.QueryStatus(ctx); err != nil || !st.Running {
 		x.t.Fatalf("guest does not run: %+v, %v", st, err)
 	}
 }

@@ -24,7 +24,7 @@ func (x *protection) verify() Verify {
 	return Verify{
 		Dial:   func(context.Context) (io.ReadWriteCloser, error) { return x.compare().Conn, nil },
 		Secret: c.Secret, Server: c.Server, AwaitWrites: x.streamP.AwaitWrites,
-		Do: func(ctx context.Context, f func(context.Context, QMP) error) error { return f(ctx, x.p.vm.Monitor()) },
+		Do: func(ctx context.Context, f func(context.Context, QMP) error) error { return f(ctx, x.p.qemu.Monitor()) },
 	}
 }
 
@@ -116,10 +116,10 @@ func TestRealVerify(t *testing.T) {
 		t.Errorf("again: %+v, %v", done, err)
 	}
 	var left []export
-	if err := a.vm.Monitor().Run(ctx, "query-block-exports", nil, &left); err != nil || len(left) > 0 {
+	if err := a.qemu.Monitor().Run(ctx, "query-block-exports", nil, &left); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
-	if ns, err := nodes(ctx, a.vm.Monitor()); err != nil || strings.Contains(fmt.Sprint(ns), writtenBitmap) {
+	if ns, err := nodes(ctx, a.qemu.Monitor()); err != nil || strings.Contains(fmt.Sprint(ns), writtenBitmap) {
 		t.Errorf("a bitmap is left behind: %v, %v", ns, err)
 	}
 	x.checkpoint()

@@ -53,7 +53,7 @@ func TestRealZeros(t *testing.T) {
 			x.zeros(c.zeros, 2)
 			x.cut()
 			b.end()
-			if _, err := a.vm.LostHeartbeat(testContext(t, time.Minute)); err != nil {
+			if _, err := a.qemu.LostHeartbeat(testContext(t, time.Minute)); err != nil {
 				t.Fatal(err)
 			}
 			a.end()

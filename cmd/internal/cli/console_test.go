@@ -79,7 +79,7 @@ func (s *consoleSite) await(node string, cond func(api.PairStatus) bool) {
 
 func (s *consoleSite) print(node, text string) {
 	s.t.Helper()
-	must.OK(s.t, s.VM(node).Print(text))
+	must.OK(s.t, s.QEMU(node).Print(text))
 }
 
 func terminalMode(t *testing.T, o *onTerminal) unix.Termios {
@@ -112,7 +112,7 @@ func TestConsoleOnATerminal(t *testing.T) {
 			o.await("\x03root\r")
 			s.print(speaker, "\x1b[?1049heditor, "+name) // the last lines have those of the other ways of ending
 			o.await("editor, " + name)
-			s.VM(speaker).Die("power lost")
+			s.QEMU(speaker).Die("power lost")
 			o.await("continues on host " + other)
 			speaker, other = other, speaker
 			o.write("again, " + name)
@@ -131,7 +131,7 @@ func TestConsoleOnATerminal(t *testing.T) {
 	}
 	o := startOnTerminal(t, 80, 24, nil, "console", "g", "--socket", s.socket[speaker])
 	o.await("press Ctrl-] to leave")
-	s.VM(speaker).PowerOff()
+	s.QEMU(speaker).PowerOff()
 	o.await("VM g is shut down")
 	o.end()
 	o = startOnTerminal(t, 80, 24, nil, "console", "--log", "--socket", s.socket[speaker])

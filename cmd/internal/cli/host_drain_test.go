@@ -79,16 +79,16 @@ func TestInterruptedDrain(t *testing.T) {
 // TestRebootNeverKills: a VM that ignores the request keeps its QEMU and its protection.
 func TestRebootNeverKills(t *testing.T) {
 	s := newConsoleSite(t)
-	first := s.VM("a")
+	first := s.QEMU("a")
 	s.expect("b", "reboot g", exitOK, "g now runs on host a")
 	s.await("a", isProtectedOn("a"))
-	second := s.VM("a")
+	second := s.QEMU("a")
 	if second == first {
 		t.Fatal("the VM was not started again")
 	}
 	second.Lock()
 	s.expect("a", "reboot g --grace 200ms", exitFailed, "was not powered off")
-	if s.await("a", isProtectedOn("a")); s.VM("a") != second {
+	if s.await("a", isProtectedOn("a")); s.QEMU("a") != second {
 		t.Fatal("the VM was replaced")
 	}
 	s.expect("a", "pause g", exitOK, "paused")

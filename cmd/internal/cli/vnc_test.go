@@ -52,7 +52,7 @@ func TestVNC(t *testing.T) {
 				t.Fatalf("the viewer reads %q, %v", greeting, err)
 			}
 			if c.primary != "" {
-				s.VM(c.primary).Die("power lost")
+				s.QEMU(c.primary).Die("power lost")
 				c.primary = ""
 				if rest, err := io.ReadAll(viewer); len(rest) > 0 {
 					t.Errorf("after the primary's end came %q, %v", rest, err)

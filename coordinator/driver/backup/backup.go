@@ -58,7 +58,7 @@ type Options struct {
 	Ctx context.Context // ends with the VM's driver
 	Go  func(func())    // starts a goroutine that the driver waits for when it ends
 
-	VM     func() *platform.Running // returns the QEMU on this host; nil: there is none
+	QEMU   func() *platform.Running // returns the QEMU on this host; nil: there is none
 	Turns  platform.Turns           // lets one task at a time work on that QEMU
 	Where  func() (state pair.State, role pair.Role, why string)
 	Agent  func() *agent.Client // returns the primary's guest agent; nil: there is none
@@ -85,7 +85,7 @@ type Backups struct {
 type backup struct {
 	api.BackupSnapshot
 	began  time.Time
-	vm     *platform.Running
+	qemu   *platform.Running
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
@@ -101,10 +101,10 @@ const turnWait = 5 * time.Second
 
 var (
 	// errComplete ends a backup whose reader has all that it wants.
-	errComplete = errors.New("the backup is complete")
-	errOver     = errors.New("there is no such backup, or it has ended")
-	errVMEnded  = api.WithCode(api.CodeTemporary, errors.New("the VM's QEMU on this host has ended, and the backup with it; start the backup again"))
-	errEnlarged = api.WithCode(api.CodeTemporary, errors.New("the VM's disks are being enlarged; start the backup again"))
+	errComplete  = errors.New("the backup is complete")
+	errOver      = errors.New("there is no such backup, or it has ended")
+	errQEMUEnded = api.WithCode(api.CodeTemporary, errors.New("the VM's QEMU on this host has ended, and the backup with it; start the backup again"))
+	errEnlarged  = api.WithCode(api.CodeTemporary, errors.New("the VM's disks are being enlarged; start the backup again"))
 )
 
 func (k *Backups) replicates() bool { return k.Layout != nil && k.Layout.Replicates() }
@@ -125,7 +125,7 @@ func (k *Backups) findSocket() string {
 // the VM runs, with its file systems frozen if possible, or the images of a stopped VM are offered.
 func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform.Moment, begun func(*api.BackupSnapshot) error) error {
 	state, role, why := k.Where()
-	vm := k.VM()
+	qemu := k.QEMU()
 	var stop uint64
 	if at == nil && state == pair.Stopped {
 		stop = k.findStop()
@@ -135,12 +135,12 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		return api.WithCode(api.CodeNoDisks, errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks can be backed up"))
 	case stop != 0:
 		// The VM was shut down on this host, so its images are read and no QEMU is needed.
-	case role != pair.Speaker || vm == nil:
+	case role != pair.Speaker || qemu == nil:
 		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; %s", k.Node, state.Describe(why)))
 	case state == pair.Syncing:
 		return api.WithCode(api.CodeTemporary, errors.New("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status"))
 	}
-	b := &backup{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true, began: time.Now(), vm: vm, stop: stop}
+	b := &backup{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true, began: time.Now(), qemu: qemu, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// The snapshot of a backup that has just ended may still be in QEMU. Wait for its removal.
@@ -157,7 +157,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		// Only the next backup waits for the removal. This backup's reader gets the result first.
 		k.Go(func() {
 			// If colod ends before this is done, the next colod removes the remains.
-			_ = k.Turns(0, func(t platform.Turn) { k.drop(t, vm) })
+			_ = k.Turns(0, func(t platform.Turn) { k.drop(t, qemu) })
 			k.now.Store(nil)
 		})
 	}()
@@ -171,10 +171,10 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	go func() {
 		select {
 		case <-b.ctx.Done():
-		case <-vm.Died():
-		case <-vm.Quit:
+		case <-qemu.Died():
+		case <-qemu.Quit:
 		}
-		b.cancel(errVMEnded)
+		b.cancel(errQEMUEnded)
 	}()
 	return b.await(ctx)
 }
@@ -210,7 +210,7 @@ func (k *Backups) take(b *backup, req api.BackupRequest, at platform.Moment) err
 	}
 	var err error
 	if at != nil {
-		err = at(b.ctx, b.vm, func(context.Context) error { return k.takePaused(b) })
+		err = at(b.ctx, b.qemu, func(context.Context) error { return k.takePaused(b) })
 	} else {
 		err = k.takeRunning(b, req)
 	}
@@ -258,28 +258,28 @@ func (k *Backups) takeRunning(b *backup, req api.BackupRequest) error {
 
 // step runs one step of a backup in a turn at the backup's QEMU.
 func (k *Backups) step(b *backup, step func(context.Context, disk.QMP) error) error {
-	err := k.Turns.Step(b.ctx, b.vm, func(ctx context.Context, q *qmp.Monitor) error { return step(ctx, q) })
-	if errors.Is(err, platform.ErrVMGone) || errors.Is(err, qmp.ErrClosed) {
-		return errVMEnded
+	err := k.Turns.Step(b.ctx, b.qemu, func(ctx context.Context, q *qmp.Monitor) error { return step(ctx, q) })
+	if errors.Is(err, platform.ErrQEMUGone) || errors.Is(err, qmp.ErrClosed) {
+		return errQEMUEnded
 	}
 	return err
 }
 
 // Drop removes the files of a snapshot. If a QEMU runs here, it removes the snapshot from that QEMU
 // too.
-func (k *Backups) Drop(t platform.Turn) { k.drop(t, t.VM) }
+func (k *Backups) Drop(t platform.Turn) { k.drop(t, t.QEMU) }
 
-func (k *Backups) drop(t platform.Turn, vm *platform.Running) {
+func (k *Backups) drop(t platform.Turn, qemu *platform.Running) {
 	if !k.replicates() {
 		return
 	}
-	if t.VM != vm || vm == nil {
+	if t.QEMU != qemu || qemu == nil {
 		if err := k.Layout.ForgetSnapshot(); err != nil {
 			k.Log.Warn().Err(err).Msg("what a backup needed is not wholly removed")
 		}
 		return
 	}
-	q, err := vm.QMP()
+	q, err := qemu.QMP()
 	if err != nil {
 		return
 	}
@@ -288,7 +288,7 @@ func (k *Backups) drop(t platform.Turn, vm *platform.Running) {
 	err = k.Layout.DropSnapshot(ctx, q)
 	if err != nil {
 		select {
-		case <-vm.Died(): // QEMU has ended meanwhile, so nothing uses the files any more
+		case <-qemu.Died(): // QEMU has ended meanwhile, so nothing uses the files any more
 			err = k.Layout.ForgetSnapshot()
 		case <-time.After(time.Second): // QEMU's monitor closes before its end is known
 		}

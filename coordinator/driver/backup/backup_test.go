@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // ofMonitor is a QEMU of which only the monitor is used.
 type ofMonitor struct {
-	platform.VM
+	platform.QEMU
 	q *qmp.Monitor
 }
 
@@ -50,26 +50,26 @@ func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait fu
 	must.OK(t, err)
 	t.Cleanup(func() { q.Close() })
 	dir := t.TempDir()
-	vm := &platform.Running{VM: ofMonitor{q: q}}
+	qemu := &platform.Running{QEMU: ofMonitor{q: q}}
 	var work sync.WaitGroup
 	turns = new(sync.Mutex)
 	return &Backups{
-		Pair: "g", Ctx: t.Context(), Go: work.Go, VM: func() *platform.Running { return vm }, Agent: func() *agent.Client { return nil },
+		Pair: "g", Ctx: t.Context(), Go: work.Go, QEMU: func() *platform.Running { return qemu }, Agent: func() *agent.Client { return nil },
 		Layout: &disk.Layout{Dir: dir, Disks: []disk.Disk{{Path: filepath.Join(dir, "image"), Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 20}}},
 		Turns: func(_ time.Duration, job func(platform.Turn)) error {
 			turns.Lock()
 			defer turns.Unlock()
-			job(platform.Turn{VM: vm})
+			job(platform.Turn{QEMU: qemu})
 			return nil
 		},
 		Where: func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }}, turns, work.Wait
 }
 
-// TestBackupOfDyingVM: a QEMU that ends in the middle of a step is named as the reason, not the
+// TestBackupOfDyingQEMU: a QEMU that ends in the middle of a step is named as the reason, not the
 // monitor's command.
-func TestBackupOfDyingVM(t *testing.T) {
+func TestBackupOfDyingQEMU(t *testing.T) {
 	k, _, wait := backedUp(t, "blockdev-reopen")
-	if err := k.Backup(t.Context(), api.BackupRequest{}, nil, nil); !errors.Is(err, errVMEnded) {
+	if err := k.Backup(t.Context(), api.BackupRequest{}, nil, nil); !errors.Is(err, errQEMUEnded) {
 		t.Errorf("the backup ended with: %v", err)
 	}
 	wait()
@@ -120,7 +120,7 @@ func TestBackupOutcome(t *testing.T) {
 			_ = k.Progress("1", api.BackupProgress{Phase: api.BackupFailed, Error: "No space left on device"})
 		}, "No space left"},
 		{"Ctrl-C", func(_ *Backups, _ *backup, left context.CancelFunc) { left() }, "interrupted"},
-		{"the VM ends", func(_ *Backups, b *backup, _ context.CancelFunc) { b.cancel(errVMEnded) }, "QEMU on this host has ended"},
+		{"the VM ends", func(_ *Backups, b *backup, _ context.CancelFunc) { b.cancel(errQEMUEnded) }, "QEMU on this host has ended"},
 	} {
 		ctx, left := context.WithCancel(t.Context())
 		k, b := new(Backups), &backup{ID: "1"}

@@ -233,7 +233,7 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 	err := c.watch.run(ctx, m, func(number uint32) {
 		due(func() bool { return c.watch.epoch.Load().number == number })
 	})
-	if err != nil && !errors.Is(err, qmp.ErrVMDied) {
+	if err != nil && !errors.Is(err, qmp.ErrQEMUDied) {
 		fallback.PrimaryMemory.Report(ctx, err.Error())
 		<-ctx.Done() // the report lasts as long as ctx
 	}

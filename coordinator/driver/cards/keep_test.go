@@ -54,7 +54,7 @@ func TestFailedRenewalIsReportedAndRetried(t *testing.T) {
 		must.OK(t, card.Open("vm0", false))
 		w := &Watch{
 			Cards: &Cards{all: []*Network{card}}, Log: zerolog.New(&log),
-			HasVM: func() bool { return false }, Alone: func(job func()) { job() }, Check: func(int) error { return nil },
+			HasQEMU: func() bool { return false }, Alone: func(job func()) { job() }, Check: func(int) error { return nil },
 		}
 		watch := func() (now pair.Network) {
 			for range 60 {

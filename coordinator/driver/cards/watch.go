@@ -16,10 +16,10 @@ import (
 
 // Watch repairs the paths of a VM, and reports whether clients can reach the VM by them.
 type Watch struct {
-	Cards *Cards
-	HasVM func() bool        // reports whether the VM has a QEMU on this host
-	Alone func(func())       // runs a function while no QEMU can be launched
-	Tell  func(pair.Network) // is called at each change
+	Cards   *Cards
+	HasQEMU func() bool        // reports whether the VM has a QEMU on this host
+	Alone   func(func())       // runs a function while no QEMU can be launched
+	Tell    func(pair.Network) // is called at each change
 	// returns why an intact path cannot carry the VM's traffic
 	Check func(card int) error
 	Log   zerolog.Logger
@@ -106,7 +106,7 @@ func (w *Watch) repairPaths() (now pair.Network, err error) {
 			continue
 		case errors.Is(err, ErrBusy):
 			return now, err
-		case gone && !w.HasVM():
+		case gone && !w.HasQEMU():
 			w.Alone(func() { w.renew(card) })
 		}
 		text := strings.ReplaceAll(err.Error(), "\n", "; ")
@@ -123,7 +123,7 @@ func (w *Watch) repairPaths() (now pair.Network, err error) {
 // renew makes the path of a card again after its tap was deleted. It does nothing while QEMU runs,
 // because that QEMU has lost the tap for good.
 func (w *Watch) renew(card *Network) {
-	if w.HasVM() {
+	if w.HasQEMU() {
 		return
 	}
 	isRetry := card.Device() == "" // the first failure was logged, and the status has the last one

@@ -15,8 +15,8 @@ import (
 	"colod/qmp"
 )
 
-// VM is the QEMU process to whose console and screen people can connect.
-type VM interface {
+// QEMU is the QEMU process to whose console and screen people can connect.
+type QEMU interface {
 	platform.Serial
 	PID() int
 	Died() <-chan struct{}
@@ -29,7 +29,7 @@ type Options struct {
 	Pair    string
 	Dir     string // QEMU's run directory
 	Screen  bool   // the VM is configured with a screen
-	VM      func() VM
+	QEMU    func() QEMU
 	Primary func() bool // reports whether the QEMU here is the primary
 	Input   func()      // is called shortly after input that only the primary has received
 	Log     zerolog.Logger
@@ -53,7 +53,7 @@ type Console struct {
 }
 
 // attached ties a console or a screen to the QEMU with which it ends.
-type attached struct{ vm VM }
+type attached struct{ qemu QEMU }
 
 var (
 	// ErrElsewhere says that the VM's primary does not run on this host.
@@ -63,46 +63,46 @@ var (
 )
 
 // primary returns this host's QEMU if it is the primary, and otherwise [ErrElsewhere].
-func (g *Guest) primary() (VM, error) {
-	vm := g.VM()
-	if vm == nil || !g.Primary() {
+func (g *Guest) primary() (QEMU, error) {
+	qemu := g.QEMU()
+	if qemu == nil || !g.Primary() {
 		return nil, fmt.Errorf("VM %s: %w", g.Pair, ErrElsewhere)
 	}
-	return vm, nil
+	return qemu, nil
 }
 
 // Open returns the VM's serial console, ready for input. It returns [ErrElsewhere] if the primary
 // is not on this host.
 func (g *Guest) Open(ctx context.Context) (*Console, error) {
-	vm, err := g.primary()
+	qemu, err := g.primary()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.CheckTimeout)
 	defer cancel()
-	if err := vm.OpenConsole(ctx); err != nil {
+	if err := qemu.OpenConsole(ctx); err != nil {
 		return nil, err
 	}
-	return &Console{Dir: g.Dir, Since: g.since.Load(), attached: attached{vm}}, nil
+	return &Console{Dir: g.Dir, Since: g.since.Load(), attached: attached{qemu}}, nil
 }
 
 // Wait returns when QEMU has ended, when this host no longer manages it, or when ctx ends.
 func (a attached) Wait(ctx context.Context) {
 	select {
-	case <-a.vm.Died():
-	case <-a.vm.Gone():
+	case <-a.qemu.Died():
+	case <-a.qemu.Gone():
 	case <-ctx.Done():
 	}
 }
 
 // PID returns QEMU's process ID.
-func (a attached) PID() int { return a.vm.PID() }
+func (a attached) PID() int { return a.qemu.PID() }
 
 // Wait returns when the current QEMU has ended, when this host no longer manages it, or when ctx
 // ends. Without a QEMU it returns at once.
 func (g *Guest) Wait(ctx context.Context) {
-	if vm := g.VM(); vm != nil {
-		attached{vm}.Wait(ctx)
+	if qemu := g.QEMU(); qemu != nil {
+		attached{qemu}.Wait(ctx)
 	}
 }
 
@@ -141,7 +141,7 @@ type Screen struct {
 // Write passes on what a viewer sends. QEMU drops keys and clicks while the VM is paused, so Write
 // waits for the end of a checkpoint.
 func (s *Screen) Write(b []byte) (int, error) {
-	s.vm.AwaitRun()
+	s.qemu.AwaitRun()
 	return s.Conn.Write(b)
 }
 
@@ -151,7 +151,7 @@ const exitTime = time.Second
 // OpenScreen connects to the VM's screen. It returns [ErrElsewhere] if the primary is not on this
 // host.
 func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
-	vm, err := g.primary()
+	qemu, err := g.primary()
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		wait, cancel := context.WithTimeout(ctx, exitTime)
 		defer cancel()
-		if (attached{vm}).Wait(wait); wait.Err() == nil {
+		if (attached{qemu}).Wait(wait); wait.Err() == nil {
 			return nil, fmt.Errorf("VM %s: %w", g.Pair, ErrElsewhere)
 		}
 		return nil, fmt.Errorf("%w: its QEMU was started without one. Shut %s down and start it again", ErrNoScreen, g.Pair)
@@ -171,5 +171,5 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to the VM's screen: %w", err)
 	}
-	return &Screen{conn, attached{vm}}, nil
+	return &Screen{conn, attached{qemu}}, nil
 }

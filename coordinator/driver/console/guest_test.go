@@ -8,13 +8,13 @@ import (
 	"colod/internal/test/must"
 )
 
-// pausedVM is a QEMU that only implements the pause.
-type pausedVM struct {
-	VM
+// pausedQEMU is a QEMU that only implements the pause.
+type pausedQEMU struct {
+	QEMU
 	asked, run chan struct{}
 }
 
-func (v *pausedVM) AwaitRun() {
+func (v *pausedQEMU) AwaitRun() {
 	close(v.asked)
 	<-v.run
 }
@@ -24,38 +24,38 @@ func TestKeysWaitForTheGuest(t *testing.T) {
 	viewer, guest := net.Pipe()
 	defer viewer.Close()
 	defer guest.Close()
-	vm := &pausedVM{asked: make(chan struct{}), run: make(chan struct{})}
+	qemu := &pausedQEMU{asked: make(chan struct{}), run: make(chan struct{})}
 	written := make(chan error, 1)
 	go func() {
-		_, err := (&Screen{viewer, attached{vm}}).Write([]byte("k"))
+		_, err := (&Screen{viewer, attached{qemu}}).Write([]byte("k"))
 		written <- err
 	}()
-	<-vm.asked
-	close(vm.run)
+	<-qemu.asked
+	close(qemu.run)
 	if _, err := guest.Read(make([]byte, 1)); err != nil {
 		t.Error(err)
 	}
 	must.OK(t, <-written)
 }
 
-// mortalVM is a QEMU that only implements its end.
-type mortalVM struct {
-	VM
+// mortalQEMU is a QEMU that only implements its end.
+type mortalQEMU struct {
+	QEMU
 	died chan struct{}
 }
 
-func (v mortalVM) Died() <-chan struct{} { return v.died }
-func (v mortalVM) Gone() <-chan struct{} { return nil }
+func (v mortalQEMU) Died() <-chan struct{} { return v.died }
+func (v mortalQEMU) Gone() <-chan struct{} { return nil }
 
-// TestScreenOfEndedVM: a viewer that comes before the host has noticed the end of its QEMU is sent
+// TestScreenOfEndedQEMU: a viewer that comes before the host has noticed the end of its QEMU is sent
 // to the next primary. It is not told to restart the VM.
-func TestScreenOfEndedVM(t *testing.T) {
-	vm := mortalVM{died: make(chan struct{})}
-	g := New(Options{Pair: "g", Dir: t.TempDir(), Screen: true, VM: func() VM { return vm }, Primary: func() bool { return true }})
+func TestScreenOfEndedQEMU(t *testing.T) {
+	qemu := mortalQEMU{died: make(chan struct{})}
+	g := New(Options{Pair: "g", Dir: t.TempDir(), Screen: true, QEMU: func() QEMU { return qemu }, Primary: func() bool { return true }})
 	if _, err := g.OpenScreen(t.Context()); !errors.Is(err, ErrNoScreen) {
 		t.Errorf("a VM that runs without a screen: %v", err)
 	}
-	close(vm.died)
+	close(qemu.died)
 	if _, err := g.OpenScreen(t.Context()); !errors.Is(err, ErrElsewhere) {
 		t.Errorf("a VM that has ended: %v", err)
 	}

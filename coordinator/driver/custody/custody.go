@@ -37,7 +37,7 @@ type Options struct {
 	Cards    *cards.Cards
 	Log      zerolog.Logger
 
-	VM      func() *platform.Running // the QEMU that colod controls here; nil: none
+	QEMU    func() *platform.Running // the QEMU that colod controls here; nil: none
 	Size    func() machine.Size      // the size that the VM gets when it is started here
 	Disks   func() *disk.Layout      // nil: the VM has none
 	Record  func() witness.Record    // the ownership record as the pair machine knows it

@@ -55,7 +55,7 @@ func (c *Custody) Answered(id uint64, refused bool) {
 // Take adopts the QEMU that runs the VM here without colod. It returns nil and no error if there is
 // none, and a QEMU may be launched. The ownership record names this host, so such a QEMU is to be
 // adopted. The caller holds a platform.Turn.
-func (c *Custody) Take(ctx context.Context) (platform.VM, error) {
+func (c *Custody) Take(ctx context.Context) (platform.QEMU, error) {
 	// l is the note about a running QEMU that was released, or is to be adopted (custody.go).
 	l := c.released()
 	switch {
@@ -65,13 +65,13 @@ func (c *Custody) Take(ctx context.Context) (platform.VM, error) {
 	default:
 		return nil, fmt.Errorf("another program starts this VM: colod adopt %s --monitor SOCKET adopts it, and colod start %s launches it with colod", c.Pair.Name, c.Pair.Name)
 	}
-	vm, err := c.Host.ClaimVM(ctx, c.VMDir, l.Foreign)
+	qemu, err := c.Host.ClaimQEMU(ctx, c.VMDir, l.Foreign)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.Cards.UseForeign(l.Foreign.Taps()); err != nil {
-		return nil, errors.Join(err, vm.Disown(), vm.Close())
+		return nil, errors.Join(err, qemu.Disown(), qemu.Close())
 	}
 	c.forget()
-	return vm, nil
+	return qemu, nil
 }

@@ -83,7 +83,7 @@ func awaitCards(ctx context.Context, limit time.Duration, done func() (bool, err
 // LetGo gives up control of a QEMU, which keeps running. It first stores the note that identifies
 // the QEMU, so that no second one is launched beside it.
 func (c *Custody) LetGo(now platform.Turn) error {
-	qemu := now.VM
+	qemu := now.QEMU
 	l := letGo{Process: qemu.Process(), Foreign: qemu.Sockets(), Since: time.Now()}
 	if err := statefile.Write(c.file(), letGoKind, &l); err != nil {
 		return fmt.Errorf("record which QEMU is released: %w", err)

@@ -26,7 +26,7 @@ import (
 // outsider is a QEMU whose process is only inspected, and the host on which it runs. It fits the
 // VM's configuration, and cannot be claimed.
 type outsider struct {
-	platform.VM
+	platform.QEMU
 	platform.Adopter
 	process  qmp.Process
 	onDisown func()
@@ -43,16 +43,16 @@ func newOutsider(t *testing.T, pid int) *outsider {
 func (o *outsider) Process() qmp.Process { return o.process }
 func (o *outsider) Sockets() qmp.Foreign { return qmp.Foreign{Name: "g", Tap: "tap0"} }
 func (o *outsider) Disown() error        { o.onDisown(); return nil }
-func (o *outsider) turn() platform.Turn  { return platform.Turn{VM: &platform.Running{VM: o}} }
+func (o *outsider) turn() platform.Turn  { return platform.Turn{QEMU: &platform.Running{QEMU: o}} }
 
-func (o *outsider) InspectVM(context.Context, *config.Pair, string) (*machine.Running, *qmp.Machine, error) {
+func (o *outsider) InspectQEMU(context.Context, *config.Pair, string) (*machine.Running, *qmp.Machine, error) {
 	m := &qmp.Machine{Version: qmp.Version{Major: 7, Minor: 2}}
 	return &machine.Running{Machine: m, Process: o.process, Status: "running", COLO: "none"}, m, nil
 }
 
 var errClaim = errors.New("the monitor does not answer")
 
-func (o *outsider) ClaimVM(context.Context, string, qmp.Foreign) (platform.VM, error) {
+func (o *outsider) ClaimQEMU(context.Context, string, qmp.Foreign) (platform.QEMU, error) {
 	return nil, errClaim
 }
 
@@ -60,7 +60,7 @@ func newCustody(t *testing.T, host *outsider) *Custody {
 	p := &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}
 	return New(Options{
 		Pair: p, Node: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Host: host, Log: zerolog.Nop(),
-		VM:     func() *platform.Running { return nil },
+		QEMU:   func() *platform.Running { return nil },
 		Size:   func() machine.Size { return machine.SizeOf(p) },
 		Record: func() witness.Record { return witness.Record{Speaker: "a"} },
 	})
@@ -68,29 +68,29 @@ func newCustody(t *testing.T, host *outsider) *Custody {
 
 // The next colod knows of the VM, whenever this colod dies.
 func TestReleasedVMIsNotedFirst(t *testing.T) {
-	vm := newOutsider(t, os.Getpid())
-	c, isNoted := newCustody(t, vm), false
-	vm.onDisown = func() { isNoted = New(c.Options).Outside() }
-	if must.OK(t, c.LetGo(vm.turn())); !isNoted {
+	qemu := newOutsider(t, os.Getpid())
+	c, isNoted := newCustody(t, qemu), false
+	qemu.onDisown = func() { isNoted = New(c.Options).Outside() }
+	if must.OK(t, c.LetGo(qemu.turn())); !isNoted {
 		t.Error("the VM was not let go after its note")
 	}
 
-	c = newCustody(t, vm)
+	c = newCustody(t, qemu)
 	must.OK(t, os.Mkdir(c.file(), 0o700)) // it cannot be replaced
-	vm.onDisown = func() { t.Error("the VM is let go without a note") }
-	if c.LetGo(vm.turn()) == nil {
+	qemu.onDisown = func() { t.Error("the VM is let go without a note") }
+	if c.LetGo(qemu.turn()) == nil {
 		t.Error("the note cannot be written, and the release succeeds")
 	}
 }
 
 func TestNoLaunchWhileTheReleasedVMLives(t *testing.T) {
 	for _, lives := range []bool{true, false} {
-		vm := newOutsider(t, os.Getpid())
+		qemu := newOutsider(t, os.Getpid())
 		if !lives {
-			vm.process.Start++ // another process has its number
+			qemu.process.Start++ // another process has its number
 		}
-		c := newCustody(t, vm)
-		must.OK(t, c.LetGo(vm.turn()))
+		c := newCustody(t, qemu)
+		must.OK(t, c.LetGo(qemu.turn()))
 		if err := New(c.Options).Free(); (err != nil) != lives {
 			t.Errorf("the process lives: %v; a launch: %v", lives, err)
 		}
@@ -104,9 +104,9 @@ func TestNoLaunchWhileTheNoteIsUnreadable(t *testing.T) {
 		"torn":       func(file string) error { return os.Truncate(file, 40) },
 		"read error": func(file string) error { return errors.Join(os.Remove(file), os.Mkdir(file, 0o700)) },
 	} {
-		vm := newOutsider(t, os.Getpid())
-		c := newCustody(t, vm)
-		must.OK(t, c.LetGo(vm.turn()))
+		qemu := newOutsider(t, os.Getpid())
+		c := newCustody(t, qemu)
+		must.OK(t, c.LetGo(qemu.turn()))
 		must.OK(t, damage(c.file()))
 		if err := c.Free(); err == nil || !strings.Contains(err.Error(), "remove "+c.file()) {
 			t.Errorf("%s: a launch: %v", name, err)
@@ -159,9 +159,9 @@ func TestNoAdoptionBesideTheReleasedVM(t *testing.T) {
 }
 
 func TestFailedClaimKeepsTheNote(t *testing.T) {
-	vm := newOutsider(t, os.Getpid())
-	c := newCustody(t, vm)
-	must.OK(t, c.LetGo(vm.turn()))
+	qemu := newOutsider(t, os.Getpid())
+	c := newCustody(t, qemu)
+	must.OK(t, c.LetGo(qemu.turn()))
 	if _, err := c.Take(t.Context()); !errors.Is(err, errClaim) || c.Free() == nil {
 		t.Errorf("%v; a launch: %v", err, c.Free())
 	}

@@ -79,8 +79,8 @@ func (r *DeviceResetter) ClaimResetEvent() bool {
 
 // BeforeLoad makes the reset if one is due. It is called in each checkpoint, after the secondary
 // has stopped and before the state reaches it.
-func (r *DeviceResetter) BeforeLoad(ctx context.Context, vm DeviceMonitor) error {
-	done := r.beginReset(vm)
+func (r *DeviceResetter) BeforeLoad(ctx context.Context, qemu DeviceMonitor) error {
+	done := r.beginReset(qemu)
 	if done == nil {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (r *DeviceResetter) BeforeLoad(ctx context.Context, vm DeviceMonitor) error
 	// after a takeover, and hit the only copy.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resetTimeout)
 	defer cancel()
-	err := vm.SystemReset(ctx)
+	err := qemu.SystemReset(ctx)
 	if err == nil {
 		// QEMU answers first, and resets later in its main loop.
 		select {
@@ -103,12 +103,12 @@ func (r *DeviceResetter) BeforeLoad(ctx context.Context, vm DeviceMonitor) error
 }
 
 // beginReset returns a channel that the RESET event closes, or nil if no reset is due.
-func (r *DeviceResetter) beginReset(vm DeviceMonitor) <-chan struct{} {
+func (r *DeviceResetter) beginReset(qemu DeviceMonitor) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	due := r.broken || !r.rebooted.IsZero() && time.Since(r.rebooted) < bootStart
 	r.broken, r.rebooted = false, time.Time{}
-	if !due || !vm.Version().Less(11, 1, 0) {
+	if !due || !qemu.Version().Less(11, 1, 0) {
 		return nil
 	}
 	r.awaited = make(chan struct{})

@@ -27,24 +27,24 @@ const (
 // realPair is two QEMUs whose firmware has read from a virtio disk. The test plays their driver.
 type realPair struct {
 	t                  *testing.T
-	primary, secondary *qmp.VM
+	primary, secondary *qmp.QEMU
 	resetter           DeviceResetter
 	ports              int
 }
 
-func launchReal(t *testing.T, dir, name string) *qmp.VM {
+func launchReal(t *testing.T, dir, name string) *qmp.QEMU {
 	t.Helper()
-	vm, err := qmp.Launch(t.Context(), qmp.VMConfig{
+	qemu, err := qmp.Launch(t.Context(), qmp.QEMUConfig{
 		Name: name, Binary: os.Getenv("COLOD_QEMU"), Accel: qmp.TCG, Memory: 64 << 20, RunDir: filepath.Join(dir, name),
 		Env:  []string{"LD_PRELOAD=" + filepath.Join(dir, "shim.so")},
 		Args: []string{"-blockdev", "null-co,node-name=d,read-zeroes=on,read-only=on", "-device", "virtio-blk-pci,id=disk,drive=d,disable-modern=on,ioeventfd=off"},
 	}, name == "secondary")
 	must.OK(t, err)
 	t.Cleanup(func() {
-		must.OK(t, vm.Kill(context.Background()))
-		vm.Close()
+		must.OK(t, qemu.Kill(context.Background()))
+		qemu.Close()
 	})
-	return vm
+	return qemu
 }
 
 func newRealPair(t *testing.T) *realPair {
@@ -100,10 +100,10 @@ func newRealPair(t *testing.T) *realPair {
 	return p
 }
 
-func (p *realPair) writeRegister(vm *qmp.VM, size string, register, value int) {
+func (p *realPair) writeRegister(qemu *qmp.QEMU, size string, register, value int) {
 	p.t.Helper()
 	line := fmt.Sprintf("o /%s %d %d", size, p.ports+register, value)
-	must.OK(p.t, vm.Monitor().Run(p.t.Context(), "human-monitor-command", map[string]string{"command-line": line}, nil))
+	must.OK(p.t, qemu.Monitor().Run(p.t.Context(), "human-monitor-command", map[string]string{"command-line": line}, nil))
 }
 
 func (p *realPair) takeCheckpoint() {
@@ -117,10 +117,10 @@ func (p *realPair) startDriver() {
 	p.t.Helper()
 	p.writeRegister(p.primary, "b", deviceStatus, 0)
 	p.takeCheckpoint()
-	for _, vm := range []*qmp.VM{p.primary, p.secondary} {
-		p.writeRegister(vm, "w", queueAddress, 0x2000) // an unused page
-		p.writeRegister(vm, "b", deviceStatus, driverOK)
-		p.writeRegister(vm, "h", queueNotify, 0)
+	for _, qemu := range []*qmp.QEMU{p.primary, p.secondary} {
+		p.writeRegister(qemu, "w", queueAddress, 0x2000) // an unused page
+		p.writeRegister(qemu, "b", deviceStatus, driverOK)
+		p.writeRegister(qemu, "h", queueNotify, 0)
 	}
 	p.takeCheckpoint()
 }

@@ -44,14 +44,14 @@ func TestResetIsMadeOnlyWhenNothingIsLost(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var r DeviceResetter
-			vm := &machine{version: c.version, resetter: &r}
+			qemu := &machine{version: c.version, resetter: &r}
 			c.before(&r)
 			time.Sleep(c.wait)
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
 			for range 2 {
-				if err := r.BeforeLoad(ended, vm); err != nil || vm.resets != c.resets || r.ResetPending() {
-					t.Errorf("%s: %d resets, want %d: %v", name, vm.resets, c.resets, err)
+				if err := r.BeforeLoad(ended, qemu); err != nil || qemu.resets != c.resets || r.ResetPending() {
+					t.Errorf("%s: %d resets, want %d: %v", name, qemu.resets, c.resets, err)
 				}
 			}
 			if r.ClaimResetEvent() {

@@ -20,7 +20,7 @@ const (
 // DeviceWatch polls a secondary for devices that QEMU has flagged as broken (see devices.go). After
 // a takeover the VM could not use them, and could hang on them.
 type DeviceWatch struct {
-	VM     platform.Devices
+	QEMU   platform.Devices
 	Copied func() bool // reports whether the QEMU is a secondary
 	// Resetter makes the repair. Repairing is called when a repair begins, and must ask for a
 	// checkpoint.
@@ -46,7 +46,7 @@ func (w *DeviceWatch) Run(ctx context.Context) {
 			continue
 		}
 		ask, cancel := context.WithTimeout(ctx, platform.AskTimeout)
-		broken, err := w.VM.BrokenDevices(ask)
+		broken, err := w.QEMU.BrokenDevices(ask)
 		cancel()
 		if err == nil { // the supervision deals with a QEMU that does not answer
 			w.judgeDevices(broken)

@@ -35,7 +35,7 @@ type RunningQEMU interface {
 
 // UpgradeWatch compares the QEMU of one running VM with the QEMU that is installed.
 type UpgradeWatch struct {
-	VM      RunningQEMU
+	QEMU    RunningQEMU
 	Machine string // the VM's machine type with its version; "" if it is not known
 	Binary  string // vm.qemu
 	Facts   func(ctx context.Context, binary string) registry.Node
@@ -81,15 +81,15 @@ func (w *UpgradeWatch) findObstacle(ctx context.Context, installed registry.Node
 	if _, err := fmt.Sscanf(installed.QEMU, "%d.%d.%d", &next.Major, &next.Minor, &next.Micro); err != nil {
 		return "", nil // a QEMU that does not run is reported when a VM is launched
 	}
-	running := w.VM.Version()
+	running := w.QEMU.Version()
 	switch {
 	case next.String() == running.String():
 	case next.Major < running.Major:
 		return fmt.Sprintf("QEMU %s is older than the VM's QEMU %s", next, running), nil
 	case w.Machine != "" && len(installed.Machines) > 0 && !slices.Contains(installed.Machines, w.Machine):
 		return fmt.Sprintf("QEMU %s lacks the machine type %s, with which the VM runs in QEMU %s", next, w.Machine, running), nil
-	case running.Less(11, 1, 0) && !next.Less(11, 1, 0) && w.VM.Monitor() != nil:
-		if wide, err := hasWideQueue(ctx, w.VM.Monitor()); !wide {
+	case running.Less(11, 1, 0) && !next.Less(11, 1, 0) && w.QEMU.Monitor() != nil:
+		if wide, err := hasWideQueue(ctx, w.QEMU.Monitor()); !wide {
 			return "", err
 		}
 		return fmt.Sprintf("the VM has booted in QEMU %s, whose virtio queues are too large for QEMU %s", running, next), nil

@@ -10,13 +10,13 @@ import (
 	"colod/qmp/qmptest"
 )
 
-type fakeVM struct {
+type fakeQEMU struct {
 	version qmp.Version
 	monitor *qmp.Monitor
 }
 
-func (v fakeVM) Version() qmp.Version  { return v.version }
-func (v fakeVM) Monitor() *qmp.Monitor { return v.monitor }
+func (v fakeQEMU) Version() qmp.Version  { return v.version }
+func (v fakeQEMU) Monitor() *qmp.Monitor { return v.monitor }
 
 func TestFindObstacle(t *testing.T) {
 	const queues = `
@@ -37,7 +37,7 @@ func TestFindObstacle(t *testing.T) {
 			mon, err := qmp.Dial(t.Context(), qmptest.Script(t, c.script), nil)
 			must.OK(t, err)
 			defer mon.Close()
-			w := UpgradeWatch{VM: fakeVM{qmp.Version{Major: 10, Micro: 13}, mon}, Machine: c.machine}
+			w := UpgradeWatch{QEMU: fakeQEMU{qmp.Version{Major: 10, Micro: 13}, mon}, Machine: c.machine}
 			got, err := w.findObstacle(t.Context(), registry.Node{QEMU: c.installed, Machines: []string{"pc-i440fx-7.2"}})
 			if err != nil || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 				t.Errorf("%q, %v; want %q", got, err, c.want)

@@ -24,12 +24,12 @@ type Memory struct {
 
 // Copy copies the VM to the other host through the session's socket, and returns when both copies
 // run.
-func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, log zerolog.Logger) (resumed time.Time, err error) {
-	if err := vm.MakeCopyable(ctx, vm.Aside); err != nil {
+func (m *Memory) Copy(ctx context.Context, qemu *platform.Running, sock string, log zerolog.Logger) (resumed time.Time, err error) {
+	if err := qemu.MakeCopyable(ctx, qemu.Aside); err != nil {
 		return time.Time{}, err
 	}
 	began := time.Now()
-	m.from.Store(vm)
+	m.from.Store(qemu)
 	defer m.from.Store(nil)
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -44,14 +44,14 @@ func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, lo
 				return
 			case <-tick.C:
 			}
-			if c := vm.FirstCopy(); c != nil {
+			if c := qemu.FirstCopy(); c != nil {
 				log.Info().Int64("total", c.Total).Int64("left", c.Left).Int64("per_second", c.Rate).Int64("changes_per_second", c.Changes).
 					Int("slowed_percent", c.Throttled).Msg("the VM's memory is being copied")
 			}
 		}
 	})
-	resumed, err = vm.StartColo(ctx, sock)
-	if c := vm.FirstCopy(); c != nil && err == nil {
+	resumed, err = qemu.StartColo(ctx, sock)
+	if c := qemu.FirstCopy(); c != nil && err == nil {
 		m.copied.Store(&api.MemoryCopied{Bytes: uint64(c.Sent), Took: time.Since(began).Milliseconds(), Lost: c.Lost.Milliseconds()})
 	}
 	return resumed, err
@@ -59,8 +59,8 @@ func (m *Memory) Copy(ctx context.Context, vm *platform.Running, sock string, lo
 
 // now returns the progress of the current copy; nil if there is none.
 func (m *Memory) now() *qmp.FirstCopy {
-	if vm := m.from.Load(); vm != nil {
-		return vm.FirstCopy()
+	if qemu := m.from.Load(); qemu != nil {
+		return qemu.FirstCopy()
 	}
 	return nil
 }

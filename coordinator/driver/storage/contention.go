@@ -60,18 +60,18 @@ func (c *contention) isPresent(now time.Time) bool {
 
 // watchContention returns a function that reports whether the VM lacks processors, or nil if
 // QEMU does not name its threads.
-func (k *Disks) watchContention(ctx context.Context, vm *platform.Running) func() bool {
+func (k *Disks) watchContention(ctx context.Context, qemu *platform.Running) func() bool {
 	var cpus []struct {
 		Thread int `json:"thread-id"`
 	}
-	err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error { return q.Run(ctx, "query-cpus-fast", nil, &cpus) })
+	err := k.stepper(qemu)(ctx, func(ctx context.Context, q disk.QMP) error { return q.Run(ctx, "query-cpus-fast", nil, &cpus) })
 	if err != nil {
 		k.Log.Debug().Err(err).Msg("the comparison of the disks cannot be given a lower priority than the VM")
 		return nil
 	}
 	var threads []string
 	for _, cpu := range cpus {
-		threads = append(threads, fmt.Sprintf("/proc/%d/task/%d", vm.PID(), cpu.Thread))
+		threads = append(threads, fmt.Sprintf("/proc/%d/task/%d", qemu.PID(), cpu.Thread))
 	}
 	c := newContention(threads, time.Now())
 	return func() bool { return c.isPresent(time.Now()) }

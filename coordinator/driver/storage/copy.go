@@ -50,7 +50,7 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 	if !k.Replicates() {
 		return nil
 	}
-	q, err := t.VM.QMP()
+	q, err := t.QEMU.QMP()
 	if err != nil {
 		return err
 	}
@@ -61,21 +61,21 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 		// This event is posted before the primary can react to the error in any way, even by dying.
 		s.faulted.Store(true)
 		err = fmt.Errorf("disks of host %s: %w", k.Node, err)
-		k.last.Store(&qemuFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.VM.ID})
-		k.Post(pair.VMHung{VM: t.VM.ID, Reason: sentence(err)})
+		k.last.Store(&qemuFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.QEMU.ID})
+		k.Post(pair.QEMUHung{QEMU: t.QEMU.ID, Reason: sentence(err)})
 	}))
 	return nil
 }
 
 // prepareSource returns when the images here hold all that the VM has written. After a takeover,
 // some of that may still be in the overlays.
-func (k *Disks) prepareSource(ctx context.Context, vm *platform.Running, q disk.QMP) error {
-	if st, err := vm.QueryStatus(ctx); err == nil && st.Status == statusIOError {
+func (k *Disks) prepareSource(ctx context.Context, qemu *platform.Running, q disk.QMP) error {
+	if st, err := qemu.QueryStatus(ctx); err == nil && st.Status == statusIOError {
 		return errors.New("it is paused at a disk error") // the first checkpoint could abort QEMU
 	}
-	if err := k.layout.Recommit(ctx, q, vm.Aside); err != nil {
+	if err := k.layout.Recommit(ctx, q, qemu.Aside); err != nil {
 		if errors.Is(err, disk.ErrPaused) {
-			k.Go(func() { k.SettleLater(vm) })
+			k.Go(func() { k.SettleLater(qemu) })
 		}
 		return err
 	}
@@ -90,7 +90,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		return nil
 	}
 	began := time.Now()
-	q, err := t.VM.QMP()
+	q, err := t.QEMU.QMP()
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 		return err
 	}
 	// This step comes before the talk, so that the other host does not wait for it.
-	if err := k.prepareSource(ctx, t.VM, q); err != nil {
+	if err := k.prepareSource(ctx, t.QEMU, q); err != nil {
 		return err
 	}
 	talk, err := s.talk(ctx)
@@ -113,7 +113,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := k.checkOrigin(s.With, talk.trail, talk.written); err != nil {
 		return err
 	}
-	if _, err := k.enlarge(ctx, t.VM, q, talk.offer.Sizes); err != nil {
+	if _, err := k.enlarge(ctx, t.QEMU, q, talk.offer.Sizes); err != nil {
 		return err
 	}
 	// announceCopy lets the other host note that its images are being overwritten. With a
@@ -141,7 +141,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 			return err
 		}
 	}
-	stream, err := disk.NewPrimaryStream(k.sock(s), s.connectData, func(err error) { k.streamEnded(t.VM, err) })
+	stream, err := disk.NewPrimaryStream(k.sock(s), s.connectData, func(err error) { k.streamEnded(t.QEMU, err) })
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if err := errors.Join(k.layout.Committed(), k.layout.Copied()); err != nil {
 		k.Log.Warn().Err(err).Msg("cannot save that the disks are complete")
 	}
-	k.limitPrimaryWrites(s, t.VM)
+	k.limitPrimaryWrites(s, t.QEMU)
 	k.Go(k.Book.Measure)
 	k.learn(func(f *findings) { f.Origin = talk.origin })
 	// If only some regions were compared, damage elsewhere would have gone unnoticed, so note that
@@ -293,12 +293,12 @@ func (k *Disks) renewBitmapsOnce(ctx context.Context, s *Session, q disk.QMP) er
 
 // streamEnded reports to the pair machine that the disk stream has broken, unless it was cut on
 // purpose. It is called on the stream's goroutine.
-func (k *Disks) streamEnded(vm *platform.Running, err error) {
+func (k *Disks) streamEnded(qemu *platform.Running, err error) {
 	if err == nil || errors.Is(err, disk.ErrCut) {
 		return
 	}
 	k.Log.Warn().Err(err).Msg("disk stream ended")
-	k.Post(pair.COLOExit{VM: vm.ID, Reason: notReplicated(err)})
+	k.Post(pair.COLOExit{QEMU: qemu.ID, Reason: notReplicated(err)})
 }
 
 // BeforeFree must be called before the QEMU here is freed from the other copy of session s, which
@@ -308,7 +308,7 @@ func (k *Disks) BeforeFree(ctx context.Context, t platform.Turn, s *Session) err
 	if !k.Replicates() {
 		return nil
 	}
-	q, err := t.VM.QMP()
+	q, err := t.QEMU.QMP()
 	if err != nil {
 		return err
 	}
@@ -344,7 +344,7 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	if !k.Replicates() {
 		return
 	}
-	q, err := t.VM.QMP()
+	q, err := t.QEMU.QMP()
 	if err != nil {
 		return // QEMU is gone
 	}
@@ -356,8 +356,8 @@ func (k *Disks) AfterFree(t platform.Turn) {
 		// The VM may be paused at a failed write: after a disk fault of this QEMU, or because its
 		// activity log ended with an earlier colod (orphaned). Resume it now. Jobs on QEMU take
 		// turns, so a later attempt would wait until the next copy is complete.
-		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.vm == t.VM.ID {
-			k.tryAgain(m, t.VM)
+		if f := k.last.Load(); k.orphaned.Swap(false) || f != nil && f.qemu == t.QEMU.ID {
+			k.tryAgain(m, t.QEMU)
 		}
 	})
 	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other host's images has ended")
@@ -379,7 +379,7 @@ func (k *Disks) AfterFree(t platform.Turn) {
 // leaveReplication ends the trail, takes everything that belongs to the other host out of QEMU's
 // block graph, and closes the activity log.
 func (k *Disks) leaveReplication(t platform.Turn) error {
-	q, err := t.VM.QMP()
+	q, err := t.QEMU.QMP()
 	if err != nil {
 		return err
 	}
@@ -418,7 +418,7 @@ func (k *Disks) endOrphanedLog(t platform.Turn) {
 // colod. Close also lets writes continue that were held to bound the overlays (flow.go), because
 // nothing else would end that hold while colod does not run.
 func (k *Disks) Close(t platform.Turn) {
-	if q, err := t.VM.QMP(); err == nil && k.Replicates() {
+	if q, err := t.QEMU.QMP(); err == nil && k.Replicates() {
 		k.endHold(context.Background(), q)
 	}
 	if k == nil || !k.mayFilterWrites.Load() {

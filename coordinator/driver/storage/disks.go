@@ -55,7 +55,7 @@ type Options struct {
 	Go   func(func())    // starts a goroutine that the driver waits for at its end
 	Save func(func())    // runs functions that write notes to the host's disk, one after the other
 
-	VM      func() *platform.Running // returns the QEMU that runs here, or nil
+	QEMU    func() *platform.Running // returns the QEMU that runs here, or nil
 	Turns   platform.Turns           // lets one job at a time work on that QEMU
 	Session func() *Session          // returns the present session, or nil
 
@@ -206,7 +206,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	// The images here are not outdated if the VM has no ownership record yet, or if that record
 	// names this host as primary or secondary.
 	mayBeCurrent := !rec.Exists() || rec.Speaker == k.Node || rec.Standby == k.Node ||
-		to == pair.Idle && m.HasVM() // the VM may still continue here
+		to == pair.Idle && m.HasQEMU() // the VM may still continue here
 	if mayBeCurrent {
 		return
 	}
@@ -252,7 +252,7 @@ func (k *Disks) Why(reason string) string {
 	if k == nil {
 		return reason
 	}
-	if f, vm := k.last.Load(), k.VM(); f != nil && f.Stopped != "" && vm != nil && vm.ID == f.vm {
+	if f, qemu := k.last.Load(), k.QEMU(); f != nil && f.Stopped != "" && qemu != nil && qemu.ID == f.qemu {
 		return reason + "; " + f.Text + "; " + f.Stopped
 	}
 	return reason

@@ -190,7 +190,7 @@ func TestLostConnectionIsNoDiskFault(t *testing.T) {
 			want = "the disks are no longer replicated: connect to the other host: reset by peer"
 		}
 		k.fault(p.machine, &platform.Running{ID: 7}, disk.Fault{Where: disk.Remote, Write: true, Text: "Input/output error"})
-		if got := p.posted; len(got) != 1 || got[0] != (pair.COLOExit{VM: 7, Reason: want}) {
+		if got := p.posted; len(got) != 1 || got[0] != (pair.COLOExit{QEMU: 7, Reason: want}) {
 			t.Errorf("broken %v: %+v", broken, got)
 		}
 		if noted := k.last.Load() != nil; noted == broken {
@@ -246,10 +246,10 @@ func TestFailedWriteMovesTheVM(t *testing.T) {
 	k.Go = func(func()) {} // no retry
 	s, end := newSession("s1", "b")
 	defer end()
-	p.session, p.vm = s, &platform.Running{ID: p.protect(t)}
-	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Local, Write: true, Text: "No space left on device"})
-	k.fault(p.machine, p.vm, disk.Fault{Where: disk.Guest, Write: true, Text: "Input/output error"})
-	p.machine.Step(pair.VMStopped{VM: p.vm.ID})
+	p.session, p.qemu = s, &platform.Running{ID: p.protect(t)}
+	k.fault(p.machine, p.qemu, disk.Fault{Where: disk.Local, Write: true, Text: "No space left on device"})
+	k.fault(p.machine, p.qemu, disk.Fault{Where: disk.Guest, Write: true, Text: "Input/output error"})
+	p.machine.Step(pair.VMStopped{QEMU: p.qemu.ID})
 	for _, ev := range p.posted {
 		for _, action := range p.machine.Step(ev) {
 			send, _ := action.(pair.Send)

@@ -27,13 +27,13 @@ import (
 //
 // A session is one period of replication with the other host (session.go). The pair machine
 // (package pair) decides what this host does with the VM, and two of its events end a session. With
-// COLOExit, the VM is to continue here without the other host. With VMHung, the QEMU here cannot
+// COLOExit, the VM is to continue here without the other host. With QEMUHung, the QEMU here cannot
 // continue. A "turn" is the right to work on QEMU, which one job has at a time.
 
 // qemuFault is a disk fault, with the pair machine's number for the QEMU that has it.
 type qemuFault struct {
 	api.DiskFault
-	vm uint64
+	qemu uint64
 }
 
 const (
@@ -45,7 +45,7 @@ const (
 )
 
 // Event handles an event of QEMU, if that reports a disk fault.
-func (k *Disks) Event(vm *platform.Running, e qmp.Event) {
+func (k *Disks) Event(qemu *platform.Running, e qmp.Event) {
 	if k == nil {
 		return
 	}
@@ -53,7 +53,7 @@ func (k *Disks) Event(vm *platform.Running, e qmp.Event) {
 		if f.Where == disk.Local {
 			k.distrustImages()
 		}
-		k.Loop(func(m *pair.Machine) { k.fault(m, vm, f) })
+		k.Loop(func(m *pair.Machine) { k.fault(m, qemu, f) })
 	}
 }
 
@@ -85,17 +85,17 @@ const statusIOError = "io-error"
 
 // Found takes the run state of a QEMU that an earlier colod has left. A pause at a disk error is
 // handled like a new fault.
-func (k *Disks) Found(vm *platform.Running, status string) {
+func (k *Disks) Found(qemu *platform.Running, status string) {
 	if k != nil && status == statusIOError {
 		k.Loop(func(m *pair.Machine) {
-			k.fault(m, vm, disk.Fault{Where: disk.Guest, Disk: -1, Text: "found as an earlier colod left it"})
+			k.fault(m, qemu, disk.Fault{Where: disk.Guest, Disk: -1, Text: "found as an earlier colod left it"})
 		})
 	}
 }
 
 // retry regularly resumes a VM that is paused at a disk error, so that QEMU repeats the request. It
 // returns when the VM keeps running or QEMU ends, and runs on a goroutine of its own.
-func (k *Disks) retry(vm *platform.Running) {
+func (k *Disks) retry(qemu *platform.Running) {
 	t := time.NewTicker(retryEvery)
 	defer t.Stop()
 	// The first attempt is made at once. A failed copy may have paused the VM, and that copy is
@@ -103,7 +103,7 @@ func (k *Disks) retry(vm *platform.Running) {
 	for first := true; ; first = false {
 		if !first {
 			select {
-			case <-vm.Quit:
+			case <-qemu.Quit:
 				return
 			case <-k.Ctx.Done():
 				return
@@ -111,13 +111,13 @@ func (k *Disks) retry(vm *platform.Running) {
 			}
 		}
 		f := k.last.Load()
-		if f == nil || f.Stopped == "" || f.vm != vm.ID {
+		if f == nil || f.Stopped == "" || f.qemu != qemu.ID {
 			return
 		}
 		asked := make(chan struct{})
 		k.Loop(func(m *pair.Machine) {
 			defer close(asked)
-			k.tryAgain(m, vm)
+			k.tryAgain(m, qemu)
 		})
 		<-asked
 	}
@@ -127,14 +127,14 @@ func (k *Disks) retry(vm *platform.Running) {
 // or another attempt waits for its turn already. With a QEMU that hangs, each attempt waits for its
 // timeout, and the end of a session would wait for all of them. tryAgain is called on the pair
 // machine's goroutine.
-func (k *Disks) tryAgain(m *pair.Machine, vm *platform.Running) {
+func (k *Disks) tryAgain(m *pair.Machine, qemu *platform.Running) {
 	if m.HeldStill() || !k.trying.CompareAndSwap(false, true) {
 		return
 	}
 	k.Go(func() {
 		_ = k.Turns(0, func(t platform.Turn) {
 			k.trying.Store(false)
-			if t.VM == vm {
+			if t.QEMU == qemu {
 				k.resumeAfterError(t)
 			}
 		})
@@ -149,10 +149,10 @@ func (k *Disks) resumeAfterError(t platform.Turn) {
 	}
 	ctx, cancel := context.WithTimeout(k.Ctx, settleTimeout)
 	defer cancel()
-	if st, err := t.VM.QueryStatus(ctx); err != nil || st.Status != statusIOError {
+	if st, err := t.QEMU.QueryStatus(ctx); err != nil || st.Status != statusIOError {
 		return
 	}
-	if err := t.VM.Cont(ctx); err != nil {
+	if err := t.QEMU.Cont(ctx); err != nil {
 		k.Log.Warn().Err(err).Msg("the VM is paused at a disk error and cannot be resumed")
 	}
 }
@@ -160,10 +160,10 @@ func (k *Disks) resumeAfterError(t platform.Turn) {
 // note keeps a fault for the status. It reports whether the fault is new, which it is not if it
 // repeats the last one within a minute. While the VM is paused at a fault, that fault stays in the
 // status, because QEMU reports others late, one per second.
-func (k *Disks) note(vm *platform.Running, f disk.Fault, stopped string) bool {
-	now := &qemuFault{api.DiskFault{Disk: f.Disk, Write: f.Write, Text: f.String(), At: time.Now(), Stopped: stopped}, vm.ID}
+func (k *Disks) note(qemu *platform.Running, f disk.Fault, stopped string) bool {
+	now := &qemuFault{api.DiskFault{Disk: f.Disk, Write: f.Write, Text: f.String(), At: time.Now(), Stopped: stopped}, qemu.ID}
 	was := k.last.Load()
-	if stopped == "" && was != nil && was.Stopped != "" && was.vm == vm.ID {
+	if stopped == "" && was != nil && was.Stopped != "" && was.qemu == qemu.ID {
 		return false
 	}
 	k.last.Store(now)
@@ -200,7 +200,7 @@ func (k *Disks) explainPause() string {
 // fault handles a disk error, on the pair machine's goroutine. If the image here has failed a
 // request, QEMU itself keeps that request waiting (see replica.go in package disk). So all that is
 // left is to end the session in favour of the healthy host, and to repeat the request.
-func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
+func (k *Disks) fault(m *pair.Machine, qemu *platform.Running, f disk.Fault) {
 	s := k.Session()
 	if k.isStale(s, f) {
 		return
@@ -208,7 +208,7 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	if err := s.lost(); f.Where == disk.Remote && err != nil {
 		// No disk has failed. QEMU reports a broken connection as a disk error, and may do so
 		// before the stream reports it.
-		k.Post(pair.COLOExit{VM: vm.ID, Reason: notReplicated(err)})
+		k.Post(pair.COLOExit{QEMU: qemu.ID, Reason: notReplicated(err)})
 		return
 	}
 	// The pause follows from a fault of the same disk's image here, which QEMU has just reported.
@@ -224,14 +224,14 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 		pauseText = k.explainPause()
 	}
 	previous := k.last.Load()
-	isNew := k.note(vm, f, pauseText)
+	isNew := k.note(qemu, f, pauseText)
 	if isNew {
 		k.Log.Error().Int("disk", f.Disk).Bool("write", f.Write).Msg(f.String())
 	}
 	hasSession := m.State() == pair.Syncing || m.State() == pair.Protected || m.State() == pair.Checkpointing
 	switch {
 	case f.Where == disk.Remote: // the VM continues here, without the other host
-		k.Post(pair.COLOExit{VM: vm.ID, Reason: f.String()})
+		k.Post(pair.COLOExit{QEMU: qemu.ID, Reason: f.String()})
 	case f.Where == disk.Local && !f.Write: // a failed read leaves the images equal
 		if isNew && s.Replicates() {
 			k.Say(f.String() + "; read from the other host's image instead: replace the disk here after a switchover")
@@ -239,9 +239,9 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 	// The last two cases report this QEMU as unable to continue. The first does not blame this
 	// host's disks, because a copy of changes also pauses the VM if the other host fails.
 	case hasSession && pauseText != "" && !hasCause:
-		k.Post(pair.VMHung{VM: vm.ID, Reason: f.String()})
+		k.Post(pair.QEMUHung{QEMU: qemu.ID, Reason: f.String()})
 	case hasSession:
-		k.Post(pair.VMHung{VM: vm.ID, Reason: "the disks of host " + k.Node + " have failed: " + f.String()})
+		k.Post(pair.QEMUHung{QEMU: qemu.ID, Reason: "the disks of host " + k.Node + " have failed: " + f.String()})
 	}
 	if pauseText == "" {
 		return
@@ -250,8 +250,8 @@ func (k *Disks) fault(m *pair.Machine, vm *platform.Running, f disk.Fault) {
 		k.Say(f.String() + "; " + pauseText)
 	}
 	// Only the first fault of a pause starts the retries.
-	if previous == nil || previous.Stopped == "" || previous.vm != vm.ID {
-		k.Go(func() { k.retry(vm) })
+	if previous == nil || previous.Stopped == "" || previous.qemu != qemu.ID {
+		k.Go(func() { k.retry(qemu) })
 	}
 }
 

@@ -54,8 +54,8 @@ func (k *Disks) limitWrites(s *Session, due func()) {
 // primary, and a takeover would have to write all of them out.
 func (k *Disks) limitSecondaryWrites(s *Session) {
 	k.limitWrites(s, nil)
-	if vm := k.VM(); vm != nil {
-		k.Go(func() { k.boundOverlays(s, vm) })
+	if qemu := k.QEMU(); qemu != nil {
+		k.Go(func() { k.boundOverlays(s, qemu) })
 	}
 }
 
@@ -67,7 +67,7 @@ const (
 )
 
 // boundOverlays holds the secondary's writes while its overlays are full, until the session ends.
-func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
+func (k *Disks) boundOverlays(s *Session, qemu *platform.Running) {
 	ctx, cancel := context.WithCancel(s.Ctx)
 	defer cancel()
 	defer context.AfterFunc(k.Ctx, cancel)()
@@ -80,7 +80,7 @@ func (k *Disks) boundOverlays(s *Session, vm *platform.Running) {
 		if isFull := room <= 0; isFull != isHeld || failure != nil {
 			isHeld = isFull
 			hadFailed := failure != nil
-			failure = k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
+			failure = k.stepper(qemu)(ctx, func(ctx context.Context, q disk.QMP) error {
 				if !s.Replicates() { // a takeover may have had its turn; nothing would end the hold
 					return errNotProtected
 				}
@@ -106,7 +106,7 @@ func (k *Disks) endHold(ctx context.Context, q disk.QMP) {
 // limitPrimaryWrites is limitWrites for the primary's host. It also asks for a checkpoint whenever
 // the secondary's overlays are large enough. Before that, it has both hosts write their images out,
 // so that the checkpoint's pause is short.
-func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running) {
+func (k *Disks) limitPrimaryWrites(s *Session, qemu *platform.Running) {
 	due := make(chan struct{}, 1)
 	k.limitWrites(s, func() {
 		select {
@@ -124,7 +124,7 @@ func (k *Disks) limitPrimaryWrites(s *Session, vm *platform.Running) {
 			case <-ctx.Done():
 				return
 			}
-			err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
+			err := k.stepper(qemu)(ctx, func(ctx context.Context, q disk.QMP) error {
 				if !s.flow.IsDue() {
 					return nil
 				}

@@ -19,7 +19,7 @@ import (
 // writes per second, and fill sets the size of its overlay.
 func followCopy(t *testing.T, n *trailNode) (limits chan float64, fill func(bytes int64)) {
 	limits = make(chan float64, 100)
-	vm := n.launch(t, "[]", func(cmd qmptest.Command) {
+	qemu := n.launch(t, "[]", func(cmd qmptest.Command) {
 		var args struct {
 			Limit float64 `json:"iops_wr"`
 		}
@@ -29,7 +29,7 @@ func followCopy(t *testing.T, n *trailNode) (limits chan float64, fill func(byte
 	})
 	var jobs sync.WaitGroup
 	t.Cleanup(jobs.Wait)
-	n.Go, n.VM = jobs.Go, func() *platform.Running { return vm }
+	n.Go, n.QEMU = jobs.Go, func() *platform.Running { return qemu }
 	n.Pair.Checkpoint.MaxPause = config.Duration(100 * time.Millisecond)
 	n.writeOut = func(context.Context, *Session) error { return nil }
 	overlay := filepath.Join(n.layout.Dir, "disk0-active.qcow2")
@@ -87,7 +87,7 @@ func TestNoHoldAfterTheCut(t *testing.T) {
 func TestNoHoldOutlivesColod(t *testing.T) {
 	n := newTrailNode(t)
 	limits, _ := followCopy(t, n)
-	if n.Close(platform.Turn{VM: n.VM()}); len(limits) != 1 || <-limits == 1 {
+	if n.Close(platform.Turn{QEMU: n.QEMU()}); len(limits) != 1 || <-limits == 1 {
 		t.Error("the VM's writes stay held")
 	}
 }

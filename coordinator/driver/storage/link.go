@@ -284,7 +284,7 @@ func (k *Disks) keepFlushed(ctx context.Context, s *Session) (last func() error)
 // flush has QEMU write out the images here. It fails if QEMU has ended: QEMU keeps a part of the
 // images in its memory until a flush, so they are then not whole.
 func (k *Disks) flush(ctx context.Context, s *Session) error {
-	if k.VM() == nil {
+	if k.QEMU() == nil {
 		return errors.New("the QEMU that received the disks has ended")
 	}
 	return k.layout.FlushImages(ctx, k.sock(s))

@@ -70,16 +70,16 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 	if err != nil {
 		return nil, err
 	}
-	vm := r.VM()
-	if vm == nil {
-		return nil, platform.ErrVMGone
+	qemu := r.QEMU()
+	if qemu == nil {
+		return nil, platform.ErrQEMUGone
 	}
-	if q, err := vm.QMP(); err == nil { // saving ends with a pause
+	if q, err := qemu.QMP(); err == nil { // saving ends with a pause
 		if err := r.layout.AwaitCommit(ctx, q); err != nil {
 			return nil, err
 		}
 	}
-	size, _, err := vm.Size(ctx)
+	size, _, err := qemu.Size(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 }
 
 // save writes the VM's memory, and calls take to capture the disks at the same moment.
-func (f *memoryFile) save(ctx context.Context, vm *platform.Running, take func(context.Context) error, tell func(api.SnapshotProgress)) error {
+func (f *memoryFile) save(ctx context.Context, qemu *platform.Running, take func(context.Context) error, tell func(api.SnapshotProgress)) error {
 	tell(api.SnapshotProgress{What: "saving the memory; the VM runs, and is not protected meanwhile"})
 	stop, done := make(chan struct{}), make(chan struct{})
 	defer func() { close(stop); <-done }()
@@ -105,14 +105,14 @@ func (f *memoryFile) save(ctx context.Context, vm *platform.Running, take func(c
 			case <-stop:
 				return
 			case <-t.C:
-				if c := vm.FirstCopy(); c != nil && c.Total > 0 {
+				if c := qemu.FirstCopy(); c != nil && c.Total > 0 {
 					tell(api.SnapshotProgress{What: "saving the memory", Done: c.Total - c.Left, Total: c.Total})
 				}
 			}
 		}
 	}()
 	var err error
-	f.paused, err = vm.SaveState(ctx, f, take)
+	f.paused, err = qemu.SaveState(ctx, f, take)
 	return err
 }
 

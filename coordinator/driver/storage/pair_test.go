@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 // testPair stands for the driver of a VM whose disks are tested, on host a.
 type testPair struct {
 	machine *pair.Machine
-	vm      *platform.Running
+	qemu    *platform.Running
 	session *Session
 	turns   platform.Turns
 
@@ -38,7 +38,7 @@ type testPair struct {
 func newTestPair() *testPair {
 	p := &testPair{machine: pair.New(pair.Config{Pair: "g", Self: "a"})}
 	p.turns = func(_ time.Duration, job func(platform.Turn)) error {
-		job(platform.Turn{VM: p.vm})
+		job(platform.Turn{QEMU: p.qemu})
 		return nil
 	}
 	return p
@@ -48,7 +48,7 @@ func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Opti
 	return Options{
 		Pair: cfg, Node: "a", StateDir: stateDir, VMDir: t.TempDir(), Log: zerolog.New(zerolog.NewTestWriter(t)),
 		Ctx: t.Context(), Go: func(fn func()) { fn() }, Save: func(fn func()) { fn() },
-		VM: func() *platform.Running { return p.vm }, Turns: p.turns, Session: func() *Session { return p.session },
+		QEMU: func() *platform.Running { return p.qemu }, Turns: p.turns, Session: func() *Session { return p.session },
 		Post: func(ev pair.Event) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -78,7 +78,7 @@ func newSession(name, with string) (s *Session, end func()) {
 
 // protect makes this host the primary's of a protected VM, and returns the pair machine's number
 // for its QEMU.
-func (p *testPair) protect(t *testing.T) (vm uint64) {
+func (p *testPair) protect(t *testing.T) (qemu uint64) {
 	t.Helper()
 	m := pair.New(pair.Config{Pair: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})
 	p.machine = m
@@ -90,11 +90,11 @@ func (p *testPair) protect(t *testing.T) (vm uint64) {
 				events = append(events, pair.RecordRead{Op: a.Op, Record: m.Record()})
 			case pair.Swap:
 				events = append(events, pair.Swapped{Op: a.Op, Outcome: pair.SwapWon, Record: a.Next})
-			case pair.FindVM:
-				events = append(events, pair.VMFound{Op: a.Op})
-			case pair.LaunchVM:
-				vm = a.Op
-				events = append(events, pair.VMLaunched{Op: a.Op})
+			case pair.FindQEMU:
+				events = append(events, pair.QEMUFound{Op: a.Op})
+			case pair.LaunchQEMU:
+				qemu = a.Op
+				events = append(events, pair.QEMULaunched{Op: a.Op})
 			case pair.Speak:
 				events = append(events, pair.Speaking{Op: a.Op}, pair.Tick{Now: time.Second})
 			case pair.Choose:
@@ -110,7 +110,7 @@ func (p *testPair) protect(t *testing.T) (vm uint64) {
 			case pair.Hold:
 				events = append(events, pair.Held{N: a.N})
 			case pair.Trigger:
-				events = append(events, pair.Triggered{N: a.N}, pair.VMStopped{VM: vm}, pair.VMResumed{VM: vm})
+				events = append(events, pair.Triggered{N: a.N}, pair.VMStopped{QEMU: qemu}, pair.VMResumed{QEMU: qemu})
 			case pair.Cover:
 				events = append(events, pair.Covered{N: a.N})
 			}
@@ -119,5 +119,5 @@ func (p *testPair) protect(t *testing.T) (vm uint64) {
 	if m.State() != pair.Protected {
 		t.Fatalf("the pair is %s: %s", m.State(), m.Reason())
 	}
-	return vm
+	return qemu
 }

@@ -101,9 +101,9 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 		return nil, errors.New("the VM has no disks that could be enlarged while it runs")
 	}
 	state, role, why := r.Where()
-	vm := r.VM()
+	qemu := r.QEMU()
 	switch {
-	case role != pair.Speaker || vm == nil:
+	case role != pair.Speaker || qemu == nil:
 		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case slices.Equal(r.layout.Sizes(), r.layout.Configured()):
 		return []api.DiskResized{}, nil
@@ -113,8 +113,8 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 		return nil, errors.New("the VM is protected, so its disks grow as soon as both hosts have the new size: write it into colod.yaml on the other host too, and run colod reload there")
 	}
 	all := []api.DiskResized{}
-	err := r.Turns.Step(ctx, vm, func(ctx context.Context, q *qmp.Monitor) error {
-		grown, err := r.enlarge(ctx, vm, q, nil)
+	err := r.Turns.Step(ctx, qemu, func(ctx context.Context, q *qmp.Monitor) error {
+		grown, err := r.enlarge(ctx, qemu, q, nil)
 		for _, g := range grown {
 			all = append(all, api.DiskResized{Disk: g.Disk, From: g.From, To: g.To})
 		}

@@ -85,5 +85,5 @@ func (r *Requests) RestoreBackup(ctx context.Context, req api.RestoreRequest, co
 // waitsForImages reports whether the VM is not started because its images here are lost. The VM
 // cannot be shut down then, and needs a restore.
 func (r *Requests) waitsForImages(state pair.State) bool {
-	return state == pair.Idle && r.VM() == nil && r.Worth(true).Lost != ""
+	return state == pair.Idle && r.QEMU() == nil && r.Worth(true).Lost != ""
 }

@@ -154,7 +154,7 @@ func (r *Requests) checkStart(ctx context.Context) error {
 		return err
 	}
 	// Missing files count only while the VM runs, because a VM that is off loses nothing.
-	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.VM() != nil {
+	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.QEMU() != nil {
 		return fmt.Errorf("it would not start again: %w", missing[0])
 	}
 	return r.Arbiter(ctx)
@@ -209,7 +209,7 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 	if err == nil {
 		r.rollback.begin(back)
 		err = r.StoreWish(ctx, wish, func(m *pair.Machine) error {
-			wasRunning = m.HasVM()
+			wasRunning = m.HasQEMU()
 			return r.checkMayEnd(m, areImagesLost)
 		})
 	}
@@ -312,7 +312,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
 		// The VM must be this host's, have no QEMU, and be shut down or waiting for lost images.
-		if state, _, why := r.Where(); t.VM != nil || rec.Speaker != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
+		if state, _, why := r.Where(); t.QEMU != nil || rec.Speaker != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
 			err = fmt.Errorf("the VM keeps its disks: somebody has started it meanwhile; %s", state.Describe(why))
 			return
 		}
@@ -349,7 +349,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 // starts, before anything looks at the images.
 func (k *Disks) completeRollback() {
 	_, gone := qmp.Identity(k.VMDir)
-	k.ranOn = !errors.Is(gone, qmp.ErrNoVM)
+	k.ranOn = !errors.Is(gone, qmp.ErrNoQEMU)
 	k.layout.Sweep()               // removes unfinished copies
 	done, err := k.layout.Resume() // done: there was an exchange to complete
 	if err != nil {
@@ -385,7 +385,7 @@ func (r *Requests) resumeRollback() {
 		// That concerns only exchanged images with memory to load. The wait ends if the record says
 		// that the VM is shut down, a QEMU runs, or the time is up.
 		mayProceed := func(end time.Time) bool {
-			return !isDone || !loadsMemory || r.Record().Ended || r.VM() != nil || time.Now().After(end)
+			return !isDone || !loadsMemory || r.Record().Ended || r.QEMU() != nil || time.Now().After(end)
 		}
 		for end := time.Now().Add(readyWait); r.Ctx.Err() == nil; time.Sleep(lookEvery) {
 			if r.ReadWish().Phase != restart.Unknown && mayProceed(end) {

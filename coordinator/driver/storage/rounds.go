@@ -69,7 +69,7 @@ func (k *Disks) logActivity(ctx context.Context, t platform.Turn, q *qmp.Monitor
 	if err := k.saveRound(s, 1, true, files); err != nil {
 		return err
 	}
-	k.Go(func() { k.runRounds(t.VM, s, log) })
+	k.Go(func() { k.runRounds(t.QEMU, s, log) })
 	return nil
 }
 
@@ -98,7 +98,7 @@ func (k *Disks) endTrails(s *Session, cause error) {
 func (k *Disks) server() string { return qmp.Socket(k.VMDir, qmp.FileSnapshot) }
 
 // runRounds keeps the log small until the session ends, on a goroutine of its own.
-func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) {
+func (k *Disks) runRounds(qemu *platform.Running, s *Session, log *disk.Activity) {
 	ctx, cancel := context.WithCancel(s.Ctx)
 	defer cancel()
 	defer context.AfterFunc(k.Ctx, cancel)()
@@ -107,7 +107,7 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 		if !isRoundDue(log.Size(), s.Stream().Stats().Out-sentAtLastRound, time.Since(lastRoundAt)) {
 			continue
 		}
-		err := k.stepper(vm)(ctx, func(ctx context.Context, q disk.QMP) error {
+		err := k.stepper(qemu)(ctx, func(ctx context.Context, q disk.QMP) error {
 			// Replacing the traps completes all writes and flushes both images while the VM waits.
 			if err := k.settleWrites(ctx, s, q); err != nil {
 				return err
@@ -116,9 +116,9 @@ func (k *Disks) runRounds(vm *platform.Running, s *Session, log *disk.Activity) 
 			return log.BeginRound(ctx, q, round)
 		})
 		if err == nil {
-			err = k.endRound(ctx, vm, s, log, round)
+			err = k.endRound(ctx, qemu, s, log, round)
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, platform.ErrVMBusy) {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, platform.ErrQEMUBusy) {
 			k.Log.Warn().Err(err).Msg("cannot shorten the log of disk writes; more will be compared after a takeover")
 		}
 	}
@@ -132,8 +132,8 @@ func isRoundDue(size int64, written uint64, age time.Duration) bool {
 
 // endRound flushes the images of both hosts, waits for QEMU's late reports of failed writes, and
 // notes the round in the trail. Only then may the log forget the earlier writes.
-func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, log *disk.Activity, round uint64) error {
-	do := k.stepper(vm)
+func (k *Disks) endRound(ctx context.Context, qemu *platform.Running, s *Session, log *disk.Activity, round uint64) error {
+	do := k.stepper(qemu)
 	files := k.images()
 	if err := k.layout.FlushPrimary(ctx, do, k.server()); err != nil {
 		return err
@@ -152,16 +152,16 @@ func (k *Disks) endRound(ctx context.Context, vm *platform.Running, s *Session, 
 
 // stepper returns a function that runs one step on a QEMU. Only one job at a time may work on QEMU,
 // so each step waits up to verifyWait for its turn.
-func (k *Disks) stepper(vm *platform.Running) disk.Do {
+func (k *Disks) stepper(qemu *platform.Running) disk.Do {
 	return func(ctx context.Context, step func(context.Context, disk.QMP) error) error {
 		for limit := time.Now().Add(verifyWait); ; {
-			err := k.Turns.Step(ctx, vm, func(ctx context.Context, q *qmp.Monitor) error {
+			err := k.Turns.Step(ctx, qemu, func(ctx context.Context, q *qmp.Monitor) error {
 				if err := ctx.Err(); err != nil {
 					return err
 				}
 				return step(ctx, q)
 			})
-			if !errors.Is(err, platform.ErrVMBusy) || time.Now().After(limit) || ctx.Err() != nil {
+			if !errors.Is(err, platform.ErrQEMUBusy) || time.Now().After(limit) || ctx.Err() != nil {
 				return err
 			}
 		}

@@ -33,21 +33,21 @@ func (k *Disks) Sizes() []int64 {
 // configured here. The VM is paused for a moment, because its devices have to be moved off the
 // images while these grow (qmp/disk/enlarge.go). If they cannot be moved back, the VM stays paused
 // (disk.ErrPaused), and SettleLater keeps trying.
-func (k *Disks) enlarge(ctx context.Context, vm *platform.Running, q *qmp.Monitor, sizes []int64) ([]disk.Grown, error) {
+func (k *Disks) enlarge(ctx context.Context, qemu *platform.Running, q *qmp.Monitor, sizes []int64) ([]disk.Grown, error) {
 	// There are no sizes if an operator has asked for the enlargement.
 	if sizes == nil {
 		sizes = k.layout.Configured()
 	}
 	grown, err := k.layout.Enlarge(ctx, q, sizes, func() {
 		k.Enlarging()
-		vm.Aside() // the short pause that follows is not reported to the pair machine
+		qemu.Aside() // the short pause that follows is not reported to the pair machine
 	})
 	for _, g := range grown {
 		// Scripts look for these words in colod events.
 		k.Say(fmt.Sprintf("disk %d of the running guest was enlarged from %s to %s", g.Disk, config.Size(g.From), config.Size(g.To)))
 	}
 	if errors.Is(err, disk.ErrPaused) {
-		k.Go(func() { k.SettleLater(vm) })
+		k.Go(func() { k.SettleLater(qemu) })
 	}
 	if err == nil {
 		k.Smaller(sizes)
@@ -68,18 +68,18 @@ func (k *Disks) Smaller(sizes []int64) {
 // SettleLater repeats [Disks.Settle] until it succeeds or QEMU ends. It runs on a goroutine of its
 // own, and takes a turn for each attempt. A turn is the right to work on QEMU, which the driver
 // gives to one job at a time.
-func (k *Disks) SettleLater(vm *platform.Running) {
+func (k *Disks) SettleLater(qemu *platform.Running) {
 	tick := time.NewTicker(settleEvery)
 	defer tick.Stop()
 	for done := false; !done; {
 		select {
-		case <-vm.Quit:
+		case <-qemu.Quit:
 			return
 		case <-k.Ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if k.Turns(0, func(t platform.Turn) { done = t.VM != vm || k.Settle(k.Ctx, vm.VM) }) != nil {
+		if k.Turns(0, func(t platform.Turn) { done = t.QEMU != qemu || k.Settle(k.Ctx, qemu.QEMU) }) != nil {
 			return
 		}
 	}
@@ -95,7 +95,7 @@ func (k *Disks) Look(t platform.Turn) {
 	if k == nil {
 		return
 	}
-	q, err := t.VM.QMP()
+	q, err := t.QEMU.QMP()
 	if err != nil {
 		return
 	}
@@ -118,7 +118,7 @@ func (k *Disks) Look(t platform.Turn) {
 	}
 	// A QEMU that is still in COLO is blocked until the ownership record says which host continues.
 	// It keeps its trail until then.
-	if c, err := t.VM.QueryColo(ctx); err == nil && c.Mode == "none" {
+	if c, err := t.QEMU.QueryColo(ctx); err == nil && c.Mode == "none" {
 		k.endOrphanedLog(t)
 		k.orphaned.Store(false)
 	}
@@ -128,13 +128,13 @@ func (k *Disks) Look(t platform.Turn) {
 // back to their disks, and resumes the VM. It reports whether that has succeeded. It must be called
 // before QEMU's run state is read, because an earlier colod may have paused the VM for the
 // operation.
-func (k *Disks) Settle(ctx context.Context, vm platform.VM) bool {
-	if !k.Replicates() || vm.Monitor() == nil {
+func (k *Disks) Settle(ctx context.Context, qemu platform.QEMU) bool {
+	if !k.Replicates() || qemu.Monitor() == nil {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	err := k.layout.Settle(ctx, vm.Monitor())
+	err := k.layout.Settle(ctx, qemu.Monitor())
 	if err != nil {
 		k.Log.Error().Err(err).Msg("cannot finish an interrupted operation on the VM's disks")
 	}

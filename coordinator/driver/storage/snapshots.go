@@ -122,7 +122,7 @@ func (r *Requests) Take(ctx context.Context, req api.SnapshotRequest, tell func(
 	if err := r.layout.MayBeNamed(s.Name); err != nil {
 		return nil, err
 	}
-	if r.VM() == nil && req.Memory {
+	if r.QEMU() == nil && req.Memory {
 		return nil, errors.New("the VM does not run, so it has no memory to save: leave --memory out")
 	}
 	protectedBefore := r.findProtectedSession()
@@ -187,8 +187,8 @@ func (r *Requests) take(ctx context.Context, s *disk.Saved, req api.SnapshotRequ
 			return err
 		}
 		defer r.Post(pair.Saving{})
-		at = func(ctx context.Context, vm *platform.Running, take func(context.Context) error) error {
-			return memory.save(ctx, vm, take, tell)
+		at = func(ctx context.Context, qemu *platform.Running, take func(context.Context) error) error {
+			return memory.save(ctx, qemu, take, tell)
 		}
 	}
 	return r.Backups.Backup(ctx, api.BackupRequest{NoFreeze: req.NoFreeze}, at, func(b *api.BackupSnapshot) error {

@@ -32,13 +32,13 @@ import (
 
 // These tests pin the steps of docs/dev/resync.md, one by one.
 
-// fakeVM has a monitor that accepts every command.
-type fakeVM struct {
-	platform.VM
+// fakeQEMU has a monitor that accepts every command.
+type fakeQEMU struct {
+	platform.QEMU
 	monitor *qmp.Monitor
 }
 
-func (vm fakeVM) Monitor() *qmp.Monitor { return vm.monitor }
+func (qemu fakeQEMU) Monitor() *qmp.Monitor { return qemu.monitor }
 
 // launch gives the host a QEMU with these block nodes. seen is called before each command is
 // answered.
@@ -62,9 +62,9 @@ func (n *trailNode) launch(t *testing.T, nodes string, seen func(qmptest.Command
 	}), nil)
 	must.OK(t, err)
 	t.Cleanup(func() { q.Close() })
-	vm := &platform.Running{VM: fakeVM{monitor: q}}
-	n.Turns = func(_ time.Duration, job func(platform.Turn)) error { job(platform.Turn{VM: vm}); return nil }
-	return vm
+	qemu := &platform.Running{QEMU: fakeQEMU{monitor: q}}
+	n.Turns = func(_ time.Duration, job func(platform.Turn)) error { job(platform.Turn{QEMU: qemu}); return nil }
+	return qemu
 }
 
 func (n *trailNode) connect(t *testing.T, secondary *trailNode) {
@@ -104,7 +104,7 @@ func TestRoundEndsAfterAllSteps(t *testing.T) {
 		primary, secondary := newTrailNode(t), newTrailNode(t)
 		primary.connect(t, secondary)
 		var flushed, dropped atomic.Pointer[time.Time]
-		vm := primary.launch(t, "[]", func(cmd qmptest.Command) {
+		qemu := primary.launch(t, "[]", func(cmd qmptest.Command) {
 			if cmd.Name == "query-named-block-nodes" { // to remove the older bitmaps
 				dropped.Store(new(time.Now()))
 			}
@@ -123,7 +123,7 @@ func TestRoundEndsAfterAllSteps(t *testing.T) {
 		if failing != "own flush" {
 			qemutest.ServeNBD(t, primary.server(), "colod-flushed-disk0", "-f", "raw", primary.image)
 		}
-		err = primary.endRound(t.Context(), vm, primary.session, log, 2)
+		err = primary.endRound(t.Context(), qemu, primary.session, log, 2)
 		if good := failing == "nothing"; (err == nil) != good || (primary.savedRound() == 2) != good || (dropped.Load() != nil) != good {
 			t.Fatalf("%s fails: %v, round %d, dropped at %v", failing, err, primary.savedRound(), dropped.Load())
 		} else if good && dropped.Load().Sub(*flushed.Load()) <= time.Second {
@@ -146,7 +146,7 @@ func TestTrailGoesBeforeOtherWrites(t *testing.T) {
 	// Each returns when the first write may come, and calls check then or earlier.
 	for name, begin := range map[string]func(n *trailNode, check func()){
 		"alone": func(n *trailNode, check func()) {
-			must.OK(t, n.leaveReplication(platform.Turn{VM: n.launch(t, "[]", func(qmptest.Command) { check() })}))
+			must.OK(t, n.leaveReplication(platform.Turn{QEMU: n.launch(t, "[]", func(qmptest.Command) { check() })}))
 		},
 		"a takeover":         func(n *trailNode, _ func()) { n.recordTakeover(t.Context(), emptyQEMU{}, n.session) },
 		"a VM without a log": func(n *trailNode, _ func()) { n.followTrail(t.Context(), emptyQEMU{}) },
@@ -323,12 +323,12 @@ func TestTakeoverRecordsAndSyncs(t *testing.T) {
 		must.OK(t, os.WriteFile(filepath.Join(n.layout.Dir, name), nil, 0o600))
 	}
 	var recorded atomic.Bool
-	vm := n.launch(t, `[{"node-name": "colod-active0"}]`, func(cmd qmptest.Command) {
+	qemu := n.launch(t, `[{"node-name": "colod-active0"}]`, func(cmd qmptest.Command) {
 		if cmd.Name == "block-dirty-bitmap-add" && strings.Contains(string(cmd.Args), `"colod-base0"`) {
 			recorded.Store(true)
 		}
 	})
-	must.OK(t, n.BeforeFree(t.Context(), platform.Turn{VM: vm}, n.session))
+	must.OK(t, n.BeforeFree(t.Context(), platform.Turn{QEMU: qemu}, n.session))
 	if g, err := n.layout.Ledger(); err != nil || !g.Synced || !recorded.Load() {
 		t.Errorf("%+v, %v; the image has a bitmap: %v", g, err, recorded.Load())
 	}
@@ -340,8 +340,8 @@ func TestTakeoverWithoutItsNoteVoidsTheLease(t *testing.T) {
 		n := newTrailNode(t)
 		until := time.Now().Add(images.LeasePoll).UnixNano()
 		must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = until; return true }))
-		vm := n.launch(t, `[{"node-name": "colod-active0"}]`, func(qmptest.Command) {})
-		must.OK(t, w.Fail(n.layout.Dir, func() error { return n.BeforeFree(t.Context(), platform.Turn{VM: vm}, n.session) }))
+		qemu := n.launch(t, `[{"node-name": "colod-active0"}]`, func(qmptest.Command) {})
+		must.OK(t, w.Fail(n.layout.Dir, func() error { return n.BeforeFree(t.Context(), platform.Turn{QEMU: qemu}, n.session) }))
 		if n.lastChange() <= until {
 			t.Error("a trail that returns after a power cut would cover the commit of the overlays")
 		}
@@ -367,12 +367,12 @@ func TestBetterImagesOutlastTheCopy(t *testing.T) {
 
 func TestStoppedGuestIsRetriedBeforeTheNextCopy(t *testing.T) {
 	n := newTrailNode(t)
-	vm := n.launch(t, "[]", func(qmptest.Command) {})
+	qemu := n.launch(t, "[]", func(qmptest.Command) {})
 	retried := false
 	n.Go = func(fn func()) { fn() }
 	n.Turns = func(time.Duration, func(platform.Turn)) error { retried = true; return nil }
-	n.note(vm, disk.Fault{Where: disk.Guest}, "paused")
-	n.AfterFree(platform.Turn{VM: vm})
+	n.note(qemu, disk.Fault{Where: disk.Guest}, "paused")
+	n.AfterFree(platform.Turn{QEMU: qemu})
 	if !retried {
 		t.Error("the guest stays paused")
 	}
@@ -392,12 +392,12 @@ func TestMemoryIsNotSavedDuringTheCommit(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var looks atomic.Int32
-	vm := n.launch(t, `[{"node-name": "colod-active0"}]`, func(cmd qmptest.Command) {
+	qemu := n.launch(t, `[{"node-name": "colod-active0"}]`, func(cmd qmptest.Command) {
 		if cmd.Name == "query-named-block-nodes" && looks.Add(1) == 3 {
 			cancel()
 		}
 	})
-	n.VM = func() *platform.Running { return vm }
+	n.QEMU = func() *platform.Running { return qemu }
 	r := &Requests{Disks: n.Disks, Guest: func() (json.RawMessage, error) { return nil, nil }}
 	if _, err := r.openMemory(ctx, &disk.Saved{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("it has not waited: %v", err)

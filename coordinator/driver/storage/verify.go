@@ -214,9 +214,9 @@ func (r *Requests) Verify(ctx context.Context, req api.VerifyRequest, tell func(
 // fails with errVerifying while another comparison runs.
 func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *verification) (*api.DisksVerified, error) {
 	state, role, why := r.Where()
-	vm, s := r.VM(), r.Session()
+	qemu, s := r.QEMU(), r.Session()
 	switch {
-	case role != pair.Speaker || vm == nil:
+	case role != pair.Speaker || qemu == nil:
 		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case state != pair.Protected && state != pair.Checkpointing || s == nil:
 		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; %s", state.Describe(why))
@@ -233,7 +233,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	defer context.AfterFunc(r.Ctx, func() { cancel(errors.New("colod is being stopped")) })()
 
 	began := time.Now()
-	do := r.stepper(vm)
+	do := r.stepper(qemu)
 	var giveWay func() bool
 	if progress.background {
 		free, err := s.reserveOtherHost(ctx)
@@ -241,7 +241,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 			return nil, cmp.Or(context.Cause(ctx), err)
 		}
 		defer free()
-		giveWay = r.watchContention(ctx, vm)
+		giveWay = r.watchContention(ctx, qemu)
 	}
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },

@@ -87,7 +87,7 @@ func TestVerifyRefuses(t *testing.T) {
 		{pair.Solo, pair.Speaker, "while the VM is protected"}, {pair.Syncing, pair.Speaker, "while the VM is protected"},
 	} {
 		p := newTestPair()
-		p.vm = new(platform.Running)
+		p.qemu = new(platform.Running)
 		r := &Requests{Disks: p.disks(t, &disk.Layout{Disks: []disk.Disk{{Kind: disk.Replicated}}})}
 		r.Where = func() (pair.State, pair.Role, string) { return c.state, c.role, "" }
 		if _, err := r.Verify(t.Context(), api.VerifyRequest{}, nil); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -128,7 +128,7 @@ func TestComparisonNeedsNoSetting(t *testing.T) {
 		r := &Requests{Disks: savedNode(t, "a")}
 		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
 		var begun atomic.Bool
-		r.VM = func() *platform.Running { begun.Store(true); return nil }
+		r.QEMU = func() *platform.Running { begun.Store(true); return nil }
 		answering.Add(1)
 		go r.keepVerified()
 		if time.Sleep(3 * dueEvery / 2); begun.Load() {

@@ -10,7 +10,7 @@ import (
 )
 
 // This file has two judges, which only compute. HangJudge decides whether a QEMU hangs or is held
-// back, from the checks in vm.go. DeafJudge decides whether the secondary has stopped sending, from
+// back, from the checks in qemu.go. DeafJudge decides whether the secondary has stopped sending, from
 // the counters that pair.go reads.
 //
 // A QEMU "hangs" if it does nothing at all. The VM is "held back" if it runs, but a slow processor

@@ -66,7 +66,7 @@ func (m *usageMeter) readProcess(pid int) (u usage) {
 
 // readDisks returns the disk requests that QEMU has completed since its last answer. It returns no
 // work if QEMU does not answer; the next answer then includes that work.
-func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskWork {
+func (m *usageMeter) readDisks(ctx context.Context, qemu platform.Monitored) diskWork {
 	var devices []struct {
 		Stats struct {
 			ReadTime  time.Duration `json:"rd_total_time_ns"`
@@ -81,7 +81,7 @@ func (m *usageMeter) readDisks(ctx context.Context, vm platform.Monitored) diskW
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
-	if q := vm.Monitor(); q == nil || q.Run(ctx, "query-blockstats", nil, &devices) != nil {
+	if q := qemu.Monitor(); q == nil || q.Run(ctx, "query-blockstats", nil, &devices) != nil {
 		return diskWork{}
 	}
 	var reads, writes diskWork

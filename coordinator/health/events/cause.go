@@ -23,7 +23,7 @@ import (
 //   - The cause Sick means that a host was too slow, Hung that a copy stopped responding, and
 //     Crashed that the VM's operating system crashed.
 //   - The event HeldBack says that a part of a host, such as its disk, makes the VM wait far too
-//     long. VMHung says that QEMU hangs or has a disk error. SecondaryDeaf says that the secondary
+//     long. QEMUHung says that QEMU hangs or has a disk error. SecondaryDeaf says that the secondary
 //     sends no output although checkpoints complete.
 //   - n.asked is set if a snapshot or a repair has asked the primary to give up its secondary.
 //   - n.from is the former primary's host, if this host takes the VM from another one.
@@ -48,7 +48,7 @@ func isRequest(ev pair.Event) bool {
 // knows the cause.
 func (n *Narrator) ExplainLoss(m *pair.Machine, ev pair.Event, msg pair.Message) (session string, cause timeline.Cause) {
 	switch msg := msg.(type) {
-	case pair.PeerVMDied:
+	case pair.PeerQEMUDied:
 		session, cause = msg.Session, n.findLocalCause(m, ev)
 		if n.drained && isRequest(ev) {
 			cause = timeline.Drained
@@ -107,13 +107,13 @@ func nameHoldUp(ev pair.HeldBack) timeline.Cause {
 // findLocalCause returns what on this host ends its copy of the VM, or "".
 func (n *Narrator) findLocalCause(m *pair.Machine, ev pair.Event) timeline.Cause {
 	switch ev := ev.(type) {
-	case pair.VMDied:
+	case pair.QEMUDied:
 		return timeline.QEMUEnded
-	case pair.VMChecked:
+	case pair.QEMUChecked:
 		return timeline.Hung
 	case pair.HeldBack:
 		return timeline.Sick
-	case pair.VMHung:
+	case pair.QEMUHung:
 		if ev.Slow {
 			return timeline.Hung
 		}
@@ -132,7 +132,7 @@ func (n *Narrator) findLocalCause(m *pair.Machine, ev pair.Event) timeline.Cause
 
 // findCause returns why the event has begun a change, and on which host the cause arose.
 func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (timeline.Cause, string) {
-	if _, died := ev.(pair.VMDied); died {
+	if _, died := ev.(pair.QEMUDied); died {
 		return timeline.QEMUEnded, n.Self
 	}
 	if isRequest(ev) || n.asked != "" {
@@ -142,17 +142,17 @@ func (n *Narrator) findCause(m *pair.Machine, ev pair.Event, a pair.Moved) (time
 		return "", ""
 	}
 	switch ev := ev.(type) {
-	case pair.VMHung:
+	case pair.QEMUHung:
 		return timeline.DiskFailed, n.partner
 	case pair.HeldBack:
 		return nameHoldUp(ev), n.partner
 	case pair.SecondaryDeaf:
 		return timeline.Hung, n.partner
-	case pair.VMChecked: // it follows a broken stream
+	case pair.QEMUChecked: // it follows a broken stream
 		return timeline.ReplicationLost, n.partner
 	case pair.Received:
 		switch msg := ev.Msg.(type) {
-		case pair.PeerVMDied:
+		case pair.PeerQEMUDied:
 			return timeline.CopyEnded, n.partner
 		case pair.COLOBroken:
 			return timeline.Hung, n.partner

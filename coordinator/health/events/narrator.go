@@ -112,7 +112,7 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			if isProtected && a.Next.Standby == "" && n.cause == "" {
 				n.cause, n.causeHost = n.findCause(m, ev, pair.Moved{From: m.State()})
 			}
-		case pair.LaunchVM:
+		case pair.LaunchQEMU:
 			n.booted = !a.Incoming
 		case pair.PowerDown:
 			if !n.stopping {
@@ -192,7 +192,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		default:
 			n.asked = timeline.Repair
 		}
-	case pair.VMLaunched:
+	case pair.QEMULaunched:
 		n.adopted = ev.Outside
 		if ev.Err != "" && n.role == pair.Speaker && !n.startFailed {
 			n.startFailed = true
@@ -269,7 +269,7 @@ func (n *Narrator) forget() {
 // endCopy reports first copies that fail repeatedly. A copy that was given up on purpose is no
 // failure.
 func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
-	_, died := ev.(pair.VMDied)
+	_, died := ev.(pair.QEMUDied)
 	isExcused := n.copying.isCancelled || n.quitting || n.stopping || died ||
 		isRequest(ev) || m.HostEnds()
 	if isExcused {
@@ -290,7 +290,7 @@ func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 	}
 	// A new colod has found its primary's QEMU running, and the ownership record still names a
 	// secondary. That secondary is lost through the restart of colod.
-	if a.From == pair.Idle && n.session == "" && n.from == "" && r.Standby != "" && m.HasVM() {
+	if a.From == pair.Idle && n.session == "" && n.from == "" && r.Standby != "" && m.HasQEMU() {
 		n.partner, n.cause, n.causeHost = r.Standby, timeline.DaemonRestarted, n.Self
 	}
 	if n.cause == "" && a.From != pair.Claiming {
@@ -350,8 +350,8 @@ func (n *Narrator) endChange(now time.Time, m *pair.Machine) {
 // are stored formats.
 func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	f := timeline.Fact{Kind: timeline.Stopped, CauseHost: n.Self}
-	_, died := ev.(pair.VMDied)
-	_, migrated := ev.(pair.VMMigration)
+	_, died := ev.(pair.QEMUDied)
+	_, migrated := ev.(pair.QEMUMigration)
 	_, poweredOff := ev.(pair.VMShutdown)
 	switch kill := pair.FindKill(reason); {
 	// IsReleased needs an ownership record, so it gets the one that will be stored.
@@ -379,7 +379,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 // followPause reports that an operator has paused or resumed the VM. A host that takes over a
 // paused VM pauses it again, which is not reported.
 func (n *Narrator) followPause(m *pair.Machine, ev pair.Event) {
-	_, found := ev.(pair.VMFound)
+	_, found := ev.(pair.QEMUFound)
 	switch {
 	case m.Role() != pair.Speaker || found:
 		n.paused = m.HeldStill()

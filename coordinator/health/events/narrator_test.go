@@ -23,9 +23,9 @@ type testSite struct {
 }
 
 type testHost struct {
-	m  *pair.Machine
-	n  *Narrator
-	vm uint64
+	m    *pair.Machine
+	n    *Narrator
+	qemu uint64
 }
 
 func newTestSite(t *testing.T) *testSite {
@@ -75,15 +75,15 @@ func (s *testSite) step(name string, ev pair.Event) {
 		case pair.Swap:
 			s.record = a.Next
 			s.post(name, pair.Swapped{Op: a.Op, Outcome: pair.SwapWon, Record: a.Next})
-		case pair.FindVM:
-			s.post(name, pair.VMFound{Op: a.Op})
-		case pair.LaunchVM:
-			h.vm = a.Op
-			s.post(name, pair.VMLaunched{Op: a.Op})
-		case pair.FreeVM:
-			s.post(name, pair.VMFreed{Op: a.Op})
-		case pair.EndVM:
-			s.post(name, pair.VMGone{Op: a.Op})
+		case pair.FindQEMU:
+			s.post(name, pair.QEMUFound{Op: a.Op})
+		case pair.LaunchQEMU:
+			h.qemu = a.Op
+			s.post(name, pair.QEMULaunched{Op: a.Op})
+		case pair.FreeQEMU:
+			s.post(name, pair.QEMUFreed{Op: a.Op})
+		case pair.EndQEMU:
+			s.post(name, pair.QEMUGone{Op: a.Op})
 		case pair.Mute:
 			s.post(name, pair.Muted{Op: a.Op})
 		case pair.Speak:
@@ -115,7 +115,7 @@ func (s *testSite) awaitCopy() {
 func TestCopyEndedByARequestIsNoFailure(t *testing.T) {
 	drain := pair.Ask{Op: pair.OpDrain, On: true, Force: true}
 	for name, end := range map[string]func(*testSite){
-		"fault": func(s *testSite) { s.do("b", pair.VMDied{VM: s.hosts["b"].vm, Reason: "killed"}) },
+		"fault": func(s *testSite) { s.do("b", pair.QEMUDied{QEMU: s.hosts["b"].qemu, Reason: "killed"}) },
 		"drain": func(s *testSite) {
 			s.do("b", drain)
 			s.do("b", pair.Ask{Op: pair.OpDrain})
@@ -140,7 +140,7 @@ func TestCopyEndedByARequestIsNoFailure(t *testing.T) {
 		"restart": func(s *testSite) {
 			w := restart.Wish{Rev: uint64(s.now), Stage: restart.ShutDown, Generation: s.record.Generation, Why: restart.Restart, Host: "a", Grace: time.Minute}
 			s.do("a", pair.Wished{View: restart.View{Wish: w}})
-			s.do("a", pair.VMShutdown{VM: s.hosts["a"].vm, Planned: true})
+			s.do("a", pair.VMShutdown{QEMU: s.hosts["a"].qemu, Planned: true})
 			s.do("a", pair.Ask{Op: pair.OpStart, Wished: true})
 		},
 	} {

@@ -105,8 +105,8 @@ func prepareFirmware(p *config.Pair, stateDir string) (*qmp.Firmware, error) {
 }
 
 // Prepare makes the files ready that a QEMU needs for its launch, and returns QEMU's configuration.
-func Prepare(p *config.Pair, dir, stateDir string, accel qmp.Accel) (qmp.VMConfig, error) {
-	c := VMConfig(p, dir, accel)
+func Prepare(p *config.Pair, dir, stateDir string, accel qmp.Accel) (qmp.QEMUConfig, error) {
+	c := QEMUConfig(p, dir, accel)
 	var err error
 	c.Firmware, err = prepareFirmware(p, stateDir)
 	return c, err

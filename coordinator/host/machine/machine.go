@@ -11,8 +11,8 @@ import (
 	"colod/qmp"
 )
 
-// VMConfig translates a VM's configuration into that of its QEMU. dir is QEMU's run directory.
-func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
+// QEMUConfig translates a VM's configuration into that of its QEMU. dir is QEMU's run directory.
+func QEMUConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.QEMUConfig {
 	env := make([]string, 0, len(p.VM.Env))
 	for k, v := range p.VM.Env {
 		env = append(env, k+"="+v)
@@ -22,7 +22,7 @@ func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
 	if p.VM.Allocator == "auto" {
 		allocator = qmp.Jemalloc()
 	}
-	c := qmp.VMConfig{
+	c := qmp.QEMUConfig{
 		Allocator: allocator,
 		Name:      p.Name, Binary: p.VM.QEMU, Accel: accel, Machine: p.VM.Machine, CPU: p.VM.CPU,
 		Memory: int64(p.VM.Memory), SMP: p.VM.SMP, Kernel: p.VM.Kernel, Initrd: p.VM.Initrd, Append: p.VM.Append,
@@ -33,7 +33,7 @@ func VMConfig(p *config.Pair, dir string, accel qmp.Accel) qmp.VMConfig {
 	return c
 }
 
-func setNICs(c *qmp.VMConfig, p *config.Pair) {
+func setNICs(c *qmp.QEMUConfig, p *config.Pair) {
 	c.Tap, c.MAC, c.NICPlace, c.NICModel = p.Network.Tap, p.Network.HardwareAddr().String(), p.Network.PCI, p.Network.Model
 	c.Traits = p.VM.Traits
 	for _, n := range p.Cards()[1:] {

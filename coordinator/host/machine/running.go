@@ -9,15 +9,15 @@ import (
 )
 
 // Inspect asks a running QEMU for all that [Compare] needs, except the fields Ports and Variables.
-func Inspect(ctx context.Context, vm *qmp.VM) (*Running, error) {
-	q := vm.Monitor()
-	f := &Running{Process: vm.Process()}
-	st, err := vm.QueryStatus(ctx)
+func Inspect(ctx context.Context, qemu *qmp.QEMU) (*Running, error) {
+	q := qemu.Monitor()
+	f := &Running{Process: qemu.Process()}
+	st, err := qemu.QueryStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
 	f.Status = st.Status
-	if colo, err := vm.QueryColo(ctx); err == nil {
+	if colo, err := qemu.QueryColo(ctx); err == nil {
 		f.COLO = colo.Mode
 	} else {
 		f.COLO = "none"
@@ -69,25 +69,25 @@ func Inspect(ctx context.Context, vm *qmp.VM) (*Running, error) {
 		})
 	}
 	for _, tap := range f.Process.Taps {
-		f.MayTap = cmp.Or(f.MayTap, vm.MayDuplicate(tap))
+		f.MayTap = cmp.Or(f.MayTap, qemu.MayDuplicate(tap))
 	}
 	if len(f.Process.Taps) > 1 {
-		if f.Taps, err = vm.CardTaps(ctx); err != nil {
+		if f.Taps, err = qemu.CardTaps(ctx); err != nil {
 			return nil, err
 		}
 	}
-	processor, err := vm.Processor(ctx)
+	processor, err := qemu.Processor(ctx)
 	if err != nil {
 		return nil, err
 	}
 	f.LateTimers = processor.Counter
-	f.Machine, err = vm.ReadMachine(ctx)
+	f.Machine, err = qemu.ReadMachine(ctx)
 	return f, err
 }
 
 // NICArgs returns QEMU's arguments for the VM's network cards.
 func NICArgs(p *config.Pair) []string {
-	c := qmp.VMConfig{Binary: p.VM.QEMU}
+	c := qmp.QEMUConfig{Binary: p.VM.QEMU}
 	setNICs(&c, p)
 	return c.NICArgs()
 }

@@ -27,7 +27,7 @@ func ChooseTraits(p *config.Pair) hardware.Traits {
 // TakesAgentPort reports whether a VM can get a port for the guest agent that its configuration
 // does not ask for.
 func TakesAgentPort(p *config.Pair) bool {
-	c := qmp.VMConfig{Binary: p.VM.QEMU, Args: p.VM.Args, Tunnels: true} // Tunnels: QEMU is not asked
+	c := qmp.QEMUConfig{Binary: p.VM.QEMU, Args: p.VM.Args, Tunnels: true} // Tunnels: QEMU is not asked
 	setNICs(&c, p)
 	return p.VM.Agent == "" && c.HasRoomForAgent()
 }

@@ -14,9 +14,9 @@ type Adopter interface {
 	TakePath(p *config.Pair) (Path, error)
 	// CleanPaths removes what is left of a VM's network paths.
 	CleanPaths(p *config.Pair) error
-	// InspectVM inspects the QEMU behind a monitor socket, and also returns the machine that the
+	// InspectQEMU inspects the QEMU behind a monitor socket, and also returns the machine that the
 	// VM's configuration produces.
-	InspectVM(ctx context.Context, p *config.Pair, monitor string) (*machine.Running, *qmp.Machine, error)
-	// ClaimVM registers that QEMU in the run directory dir, so that colod manages it.
-	ClaimVM(ctx context.Context, dir string, f qmp.Foreign) (VM, error)
+	InspectQEMU(ctx context.Context, p *config.Pair, monitor string) (*machine.Running, *qmp.Machine, error)
+	// ClaimQEMU registers that QEMU in the run directory dir, so that colod manages it.
+	ClaimQEMU(ctx context.Context, dir string, f qmp.Foreign) (QEMU, error)
 }

@@ -45,10 +45,10 @@ type Platform interface {
 	// first 16 bytes, which name the connection's class. Link owns raw from then on. On the server
 	// side, check accepts or rejects the greeting.
 	Link(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello proxy.Hello, check func(proxy.Hello) error) (NetLink, error)
-	// LaunchVM launches a QEMU with the run directory dir. AdoptVM connects to the QEMU that runs
-	// there, and returns qmp.ErrNoVM if there is none. EndStale ends a QEMU that cannot be adopted.
-	LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (VM, error)
-	AdoptVM(ctx context.Context, dir string) (VM, error)
+	// LaunchQEMU launches a QEMU with the run directory dir. AdoptQEMU connects to the QEMU that runs
+	// there, and returns qmp.ErrNoQEMU if there is none. EndStale ends a QEMU that cannot be adopted.
+	LaunchQEMU(ctx context.Context, p *config.Pair, dir string, incoming bool) (QEMU, error)
+	AdoptQEMU(ctx context.Context, dir string) (QEMU, error)
 	EndStale(ctx context.Context, dir string) error
 	// Facts returns what the host can run with this QEMU binary. It fills only the fields about
 	// QEMU, the accelerators and the processor's model and flags.

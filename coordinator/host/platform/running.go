@@ -13,7 +13,7 @@ import (
 
 // Running is the QEMU that a VM's driver currently manages, as the driver's tasks see it.
 type Running struct {
-	VM
+	QEMU
 	ID   uint64          // the pair machine's number for this QEMU
 	Quit <-chan struct{} // closed when the driver stops managing this QEMU
 	// Aside is called before a short pause of the VM that must not be reported to the pair machine.
@@ -21,13 +21,13 @@ type Running struct {
 }
 
 // Moment pauses a VM, calls take, and resumes the VM.
-type Moment func(ctx context.Context, vm *Running, take func(context.Context) error) error
+type Moment func(ctx context.Context, qemu *Running, take func(context.Context) error) error
 
 var errNoMonitor = errors.New("the VM's block devices cannot be reached")
 
 // QMP returns QEMU's monitor, or an error if there is none, as with the fakes of tests.
 func (r *Running) QMP() (*qmp.Monitor, error) {
-	if r == nil || r.VM == nil || r.Monitor() == nil {
+	if r == nil || r.QEMU == nil || r.Monitor() == nil {
 		return nil, errNoMonitor
 	}
 	return r.Monitor(), nil
@@ -36,17 +36,17 @@ func (r *Running) QMP() (*qmp.Monitor, error) {
 // Turn is the right to work on a VM's QEMU. The driver's worker goroutine gives it to one job after
 // the other, so a function that takes a Turn runs on that goroutine.
 type Turn struct {
-	VM *Running // the driver's current QEMU; nil: there is none
+	QEMU *Running // the driver's current QEMU; nil: there is none
 }
 
 // Turns gives a job its turn between checkpoints, and returns when the job is done. If the job has
-// not begun within the given time, Turns returns ErrVMBusy and the job never runs. A time of 0
+// not begun within the given time, Turns returns ErrQEMUBusy and the job never runs. A time of 0
 // means no limit.
 type Turns func(within time.Duration, job func(Turn)) error
 
 var (
-	ErrVMGone = errors.New("the VM's QEMU on this host has ended")
-	ErrVMBusy = errors.New("the VM is busy with something else, such as a copy to the other host; see colod status, and try again")
+	ErrQEMUGone = errors.New("the VM's QEMU on this host has ended")
+	ErrQEMUBusy = errors.New("the VM is busy with something else, such as a copy to the other host; see colod status, and try again")
 )
 
 const (
@@ -59,14 +59,14 @@ const (
 
 // Step runs step on the monitor of the given QEMU, if its turn comes within stepWait. Work is split
 // into such steps so that a job which frees QEMU from a lost peer waits for at most one step.
-func (t Turns) Step(ctx context.Context, vm *Running, step func(context.Context, *qmp.Monitor) error) error {
+func (t Turns) Step(ctx context.Context, qemu *Running, step func(context.Context, *qmp.Monitor) error) error {
 	var err error
 	busy := t(stepWait, func(now Turn) {
-		if now.VM != vm {
-			err = ErrVMGone
+		if now.QEMU != qemu {
+			err = ErrQEMUGone
 			return
 		}
-		q, merr := vm.QMP()
+		q, merr := qemu.QMP()
 		if merr != nil {
 			err = merr
 			return

@@ -50,7 +50,7 @@ func (s *serial) close() {
 }
 
 // Print makes the VM print text on its serial port.
-func (v *VM) Print(text string) error {
+func (v *QEMU) Print(text string) error {
 	_, err := v.serial.log.WriteString(text)
 	return err
 }

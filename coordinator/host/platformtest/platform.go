@@ -29,20 +29,20 @@ import (
 // Hosts holds the fake QEMUs of all hosts of a test. They outlive a Platform, as real ones outlive
 // a colod that is restarted.
 type Hosts struct {
-	mu  sync.Mutex
-	vms map[string]*VM // by directory
-	all []*VM
+	mu    sync.Mutex
+	qemus map[string]*QEMU // by directory
+	all   []*QEMU
 
 	accel string // of the QEMUs that are launched; "" if it is not known
 }
 
-func NewHosts() *Hosts { return &Hosts{vms: map[string]*VM{}} }
+func NewHosts() *Hosts { return &Hosts{qemus: map[string]*QEMU{}} }
 
-// VM returns the QEMU that was launched last in a directory, or nil.
-func (h *Hosts) VM(dir string) *VM {
+// QEMU returns the QEMU that was launched last in a directory, or nil.
+func (h *Hosts) QEMU(dir string) *QEMU {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.vms[dir]
+	return h.qemus[dir]
 }
 
 // Emulate makes the QEMUs that are launched from now on run without KVM.
@@ -219,7 +219,7 @@ func (p *Platform) DataPaths() []*DataPath {
 	return slices.Clone(p.data)
 }
 
-func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ bool) (platform.VM, error) {
+func (p *Platform) LaunchQEMU(_ context.Context, cfg *config.Pair, dir string, _ bool) (platform.QEMU, error) {
 	p.mu.Lock()
 	err := p.launchErr
 	p.mu.Unlock()
@@ -238,8 +238,8 @@ func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ b
 	h := p.hosts
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if old := h.vms[dir]; old != nil && old.Lives() {
-		return nil, qmp.ErrVMRunning
+	if old := h.qemus[dir]; old != nil && old.Lives() {
+		return nil, qmp.ErrQEMURunning
 	}
 	port, err := openSerial(dir)
 	if err != nil {
@@ -252,37 +252,37 @@ func (p *Platform) LaunchVM(_ context.Context, cfg *config.Pair, dir string, _ b
 			return nil, err
 		}
 	}
-	v := &VM{hosts: h, state: string(state), serial: port, screen: view, dir: dir, id: len(h.all), alive: true, tunnels: cfg.VM.Tunnels, traits: cfg.VM.Traits, accel: h.accel, machine: cfg.VM.Machine, memory: int64(cfg.VM.Memory), cpus: cfg.VM.SMP, processor: qmp.Processor{Accel: h.accel, CPU: cfg.VM.CPU}, subs: map[chan qmp.Event]bool{}, died: make(chan struct{})}
+	v := &QEMU{hosts: h, state: string(state), serial: port, screen: view, dir: dir, id: len(h.all), alive: true, tunnels: cfg.VM.Tunnels, traits: cfg.VM.Traits, accel: h.accel, machine: cfg.VM.Machine, memory: int64(cfg.VM.Memory), cpus: cfg.VM.SMP, processor: qmp.Processor{Accel: h.accel, CPU: cfg.VM.CPU}, subs: map[chan qmp.Event]bool{}, died: make(chan struct{})}
 	for _, c := range cfg.Cards() {
 		v.taps = append(v.taps, c.Tap)
 	}
 	h.all = append(h.all, v)
-	h.vms[dir] = v
+	h.qemus[dir] = v
 	return v, nil
 }
 
-func (p *Platform) AdoptVM(_ context.Context, dir string) (platform.VM, error) {
+func (p *Platform) AdoptQEMU(_ context.Context, dir string) (platform.QEMU, error) {
 	h := p.hosts
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if v := h.vms[dir]; v != nil && v.Lives() {
+	if v := h.qemus[dir]; v != nil && v.Lives() {
 		return v, nil
 	}
-	return nil, qmp.ErrNoVM
+	return nil, qmp.ErrNoQEMU
 }
 
-// ClaimVM registers a QEMU that colod has given up in the run directory dir again.
-func (p *Platform) ClaimVM(_ context.Context, dir string, f qmp.Foreign) (platform.VM, error) {
+// ClaimQEMU registers a QEMU that colod has given up in the run directory dir again.
+func (p *Platform) ClaimQEMU(_ context.Context, dir string, f qmp.Foreign) (platform.QEMU, error) {
 	h := p.hosts
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, v := range h.all {
 		if v.Sockets().Monitor == f.Monitor && v.Lives() {
-			h.vms[dir] = v
+			h.qemus[dir] = v
 			return v, nil
 		}
 	}
-	return nil, qmp.ErrNoVM
+	return nil, qmp.ErrNoQEMU
 }
 
 // TakePath is OpenPath.

@@ -130,7 +130,7 @@ pairs:%s`, node, s.Addr[node], dir, dir, arb, pairs)
 	return cfg
 }
 
-// VM returns the QEMU of the VM g that was launched last on a host, or nil.
-func (s *Site) VM(node string) *VM {
-	return s.Hosts.VM(platform.VMDir(filepath.Join(s.Dir, node, "run"), "g"))
+// QEMU returns the QEMU of the VM g that was launched last on a host, or nil.
+func (s *Site) QEMU(node string) *QEMU {
+	return s.Hosts.QEMU(platform.VMDir(filepath.Join(s.Dir, node, "run"), "g"))
 }

@@ -26,7 +26,7 @@ const (
 
 // proofQEMU is one of the two QEMUs of the proof.
 type proofQEMU struct {
-	*qmp.VM
+	*qmp.QEMU
 	role   string
 	dir    string
 	layout *disk.Layout
@@ -100,7 +100,7 @@ func (v *proofQEMU) launch(ctx context.Context, binary, sockets string, withDisk
 		}
 		args = append(args, "-incoming", "defer")
 	}
-	v.VM, stop, err = qmp.LaunchBare(ctx, binary, v.dir, sockets, args...)
+	v.QEMU, stop, err = qmp.LaunchBare(ctx, binary, v.dir, sockets, args...)
 	return stop, err
 }
 

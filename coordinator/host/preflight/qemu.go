@@ -35,7 +35,7 @@ func (h Host) tryQEMU(ctx context.Context, p *config.Pair, accel qmp.Accel, firm
 		return nil
 	}
 	failure, hasReport := errors.AsType[*qmp.StartError](err)
-	isInconclusive := !hasReport || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrVMDied)
+	isInconclusive := !hasReport || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, qmp.ErrNoReply) && !errors.Is(err, qmp.ErrQEMUDied)
 	if isInconclusive {
 		return []Problem{{Key: "vm.qemu", What: "the machine could not be tried: " + termsafe.Foreign(err.Error()), Warning: true}}
 	}
@@ -55,7 +55,7 @@ func (h Host) launchPaused(ctx context.Context, p *config.Pair, accel qmp.Accel,
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	c := machine.VMConfig(p, dir, accel)
+	c := machine.QEMUConfig(p, dir, accel)
 	if firmware != nil { // QEMU writes to the variables
 		c.Firmware = &qmp.Firmware{Code: firmware.Code, Variables: filepath.Join(dir, "variables.fd")}
 		empty, err := os.ReadFile(firmware.Variables)
@@ -65,7 +65,7 @@ func (h Host) launchPaused(ctx context.Context, p *config.Pair, accel qmp.Accel,
 	}
 	c.Args = slices.Concat([]string{"-S"}, unplugCards(c.NICArgs()), emptyDisks(machine.Disks(p, h.StateDir)), omitHostResources(c.Args))
 	c.Name, c.Tap, c.MoreNICs, c.StartTimeout = "trial", "", nil, trialTimeout
-	vm, err := qmp.Launch(ctx, c, false)
+	qemu, err := qmp.Launch(ctx, c, false)
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +74,8 @@ func (h Host) launchPaused(ctx context.Context, p *config.Pair, accel qmp.Accel,
 	var migration struct {
 		Blockers []string `json:"blocked-reasons"`
 	}
-	err = vm.Monitor().Run(ctx, "query-migrate", nil, &migration)
-	return migration.Blockers, errors.Join(err, vm.Kill(ctx), vm.Remove(), vm.Close())
+	err = qemu.Monitor().Run(ctx, "query-migrate", nil, &migration)
+	return migration.Blockers, errors.Join(err, qemu.Kill(ctx), qemu.Remove(), qemu.Close())
 }
 
 // EndTrial removes what a process that was killed during a trial has left in dir.
@@ -83,7 +83,7 @@ func EndTrial(ctx context.Context, dir string) error {
 	if _, err := os.Stat(dir); err != nil {
 		return nil //nolint:nilerr // nothing is left
 	}
-	if err := qmp.EndStale(ctx, dir); err != nil && !errors.Is(err, qmp.ErrNoVM) {
+	if err := qmp.EndStale(ctx, dir); err != nil && !errors.Is(err, qmp.ErrNoQEMU) {
 		return err
 	}
 	return os.RemoveAll(dir)

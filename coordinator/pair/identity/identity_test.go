@@ -37,7 +37,7 @@ func (s *site) claim(t *Tracker, w Write) {
 
 func (s *site) protect(primary, secondary *Tracker) {
 	meet(primary, secondary)
-	s.write(primary, Record{Standby: secondary.Self.Name}, Write{HasVM: true})
+	s.write(primary, Record{Standby: secondary.Self.Name}, Write{HasQEMU: true})
 	meet(primary, secondary)
 	secondary.Observe(s.record)
 	secondary.Follow()
@@ -64,7 +64,7 @@ func TestNotesLostInPowerCut(t *testing.T) {
 	for range 3 * maxTail {
 		b.Leave()
 		next := Record{Generation: s.record.Generation + 1, Speaker: "b"}
-		next.Reason = b.Stamp(next, Write{HasVM: true})
+		next.Reason = b.Stamp(next, Write{HasQEMU: true})
 		s.record = next
 		b.Observe(next)
 		b.BeginAlone()
@@ -84,7 +84,7 @@ func TestNotesLostInPowerCut(t *testing.T) {
 func TestLostHistory(t *testing.T) {
 	s, a, _ := newProtected()
 	a.NoteSaved(a.Report())
-	s.claim(a, Write{HasVM: true})
+	s.claim(a, Write{HasQEMU: true})
 	if why := s.start("a", "A", History{}).ObjectToStart(); !strings.Contains(why, "no history") || !strings.Contains(why, "--force") {
 		t.Errorf("the objection is %q", why)
 	}
@@ -95,10 +95,10 @@ func TestLongAbsence(t *testing.T) {
 	s, a, b := newProtected()
 	c := s.start("c", "C", History{})
 	for range maxEpochs {
-		s.claim(a, Write{HasVM: true})
+		s.claim(a, Write{HasQEMU: true})
 		s.protect(a, c)
 	}
-	s.claim(c, Write{HasVM: true})
+	s.claim(c, Write{HasQEMU: true})
 	meet(b, c)
 	if why := c.CheckTarget("b") + b.CheckSource("c"); why != "" || c.Report().Check() != nil {
 		t.Errorf("%s %v", why, c.Report().Check())
@@ -110,7 +110,7 @@ func TestForceDropsOnlyTheRecord(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		s, a, b := newProtected()
 		before := s.record
-		s.claim(b, Write{HasVM: true})
+		s.claim(b, Write{HasQEMU: true})
 		if restored {
 			s.record = before
 		}
@@ -128,7 +128,7 @@ func TestDoubtReachesThirdHost(t *testing.T) {
 	s.claim(a, Write{})
 	a.Doubt()
 	s.protect(a, c)
-	s.claim(c, Write{HasVM: true})
+	s.claim(c, Write{HasQEMU: true})
 	meet(c, a)
 	if keepsImage(a, c) || !keepsImage(b, c) {
 		t.Errorf("b keeps its images: %t, a: %t", keepsImage(b, c), keepsImage(a, c))
@@ -163,7 +163,7 @@ func TestRecordWithoutMark(t *testing.T) {
 func TestUnheardSecondarySetsNoFloor(t *testing.T) {
 	s, a, _ := newProtected()
 	a = s.start("a", "A", a.Report().History)
-	s.write(a, Record{Standby: "b"}, Write{HasVM: true})
+	s.write(a, Record{Standby: "b"}, Write{HasQEMU: true})
 	if h := a.Report(); h.Floor != 0 || h.findHolder("b") != (Holder{Machine{"b", "B"}, h.Head()}) || h.Replaced != nil {
 		t.Errorf("the history is %+v", h.History)
 	}
@@ -224,10 +224,10 @@ func FuzzMark(f *testing.F) {
 // of the epoch that began with it. The primary's earlier report is then no other history.
 func TestTakeoverWithoutTheLastReport(t *testing.T) {
 	s, a, b := newProtected()
-	s.claim(a, Write{HasVM: true})
+	s.claim(a, Write{HasQEMU: true})
 	meet(a, b)
-	s.write(a, Record{Standby: "b"}, Write{HasVM: true})
-	s.claim(b, Write{HasVM: true})
+	s.write(a, Record{Standby: "b"}, Write{HasQEMU: true})
+	s.claim(b, Write{HasQEMU: true})
 	if why := b.ExplainParted(); why != "" {
 		t.Error(why)
 	}

@@ -7,8 +7,8 @@ import (
 func TestSetBackPrimaryDoesNotStart(t *testing.T) {
 	s, a, _ := newProtected()
 	backup := a.Report().History
-	s.claim(a, Write{HasVM: true})
-	s.write(a, Record{}, Write{HasVM: true})
+	s.claim(a, Write{HasQEMU: true})
+	s.write(a, Record{}, Write{HasQEMU: true})
 	if why := s.start("a", "A", a.Report().History).ObjectToStart(); why != "" {
 		t.Error(why)
 	}
@@ -21,7 +21,7 @@ func TestSetBackPrimaryDoesNotStart(t *testing.T) {
 func TestNoStartBesideNewerDisks(t *testing.T) {
 	s, a, b := newProtected()
 	before := s.record
-	s.claim(b, Write{HasVM: true})
+	s.claim(b, Write{HasQEMU: true})
 	s.record = before
 	a = s.start("a", "A", a.Report().History)
 	if why := a.ObjectToStart(); why != "" {
@@ -38,7 +38,7 @@ func TestSecondaryTakesOnlyTheHistoryOfTheRecord(t *testing.T) {
 	if shared != a.Report().Head() {
 		t.Fatalf("the secondary has %q, and the primary %q", shared, a.Report().Head())
 	}
-	s.claim(a, Write{HasVM: true}) // b has not read this record yet
+	s.claim(a, Write{HasQEMU: true}) // b has not read this record yet
 	meet(a, b)
 	if b.Follow(); b.Report().Head() != shared {
 		t.Error("the secondary has an epoch whose writes it lacks")
@@ -47,7 +47,7 @@ func TestSecondaryTakesOnlyTheHistoryOfTheRecord(t *testing.T) {
 
 func TestNewInstallationReplacesTheOld(t *testing.T) {
 	s, a, old := newProtected()
-	s.claim(a, Write{HasVM: true})
+	s.claim(a, Write{HasQEMU: true})
 	next := s.start("b", "B2", History{})
 	s.protect(a, next)
 	if old.Observe(s.record); !old.IsReplaced() || next.IsReplaced() {
@@ -69,7 +69,7 @@ func TestOnlyAnUnaskedNamesakeUsurps(t *testing.T) {
 
 func TestReplacedMachineGetsNoCopy(t *testing.T) {
 	s, a, old := newProtected()
-	s.claim(a, Write{HasVM: true})
+	s.claim(a, Write{HasQEMU: true})
 	s.protect(a, s.start("b", "B2", History{}))
 	if why := a.CheckTarget("b"); why != "" {
 		t.Errorf("the new machine gets no copy: %s", why)

@@ -126,7 +126,7 @@ func (t *Tracker) Observe(r Record) {
 // Write describes the circumstances in which an ownership record is written.
 type Write struct {
 	Overrules bool   // a person has chosen the disks here, or a new VM, against the present record
-	HasVM     bool   // this host has a QEMU of the VM
+	HasQEMU   bool   // this host has a QEMU of the VM
 	Yield     *Yield // for a record that names another host
 }
 
@@ -140,7 +140,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 		return formatMark(&mark{Generation: next.Generation, Yield: w.Yield, Replaced: t.history.Replaced})
 	case !w.Overrules:
 		t.catchUp()
-		t.notePredecessor(w.HasVM)
+		t.notePredecessor(w.HasQEMU)
 	}
 	// Two hosts that share the disks begin a new epoch together, so that a backup from before
 	// cannot pass for their disks. A record with a secondary is written only after the history is
@@ -224,10 +224,10 @@ func (t *Tracker) enroll(o Holder) {
 // notePredecessor remembers from which run with this host's name the VM is taken. That run has
 // normally ended. If it is alive on another machine, mark.Over shows it that no person has chosen
 // this machine.
-func (t *Tracker) notePredecessor(hasVM bool) {
+func (t *Tracker) notePredecessor(hasQEMU bool) {
 	switch m := t.mark; {
 	case m == nil || m.Run == t.Run || t.record.Speaker != t.Self.Name:
-	case hasVM:
+	case hasQEMU:
 		t.over = m.Over
 	default:
 		t.over = m.Run

@@ -148,8 +148,8 @@ func (t *Tracker) IsUsurped(r Record) bool {
 }
 
 // NamesAnotherMachine reports whether the newest record has this host's name, but means another
-// machine with that name. hasVM is false for a host that is about to start the VM from its disks.
-func (t *Tracker) NamesAnotherMachine(hasVM bool) bool {
+// machine with that name. hasQEMU is false for a host that is about to start the VM from its disks.
+func (t *Tracker) NamesAnotherMachine(hasQEMU bool) bool {
 	r, m := &t.record, t.mark
 	switch {
 	case m == nil || m.Run == 0 || m.Run == t.Run || r.Speaker != t.Self.Name && r.Standby != t.Self.Name:
@@ -159,7 +159,7 @@ func (t *Tracker) NamesAnotherMachine(hasVM bool) bool {
 	case t.named == 0:
 		// A QEMU that was found running is better proof than the saved history, which may have been
 		// lost while that QEMU ran.
-		return !hasVM && r.Speaker == t.Self.Name && t.HasDisks && !t.fitsAsPrimary()
+		return !hasQEMU && r.Speaker == t.Self.Name && t.HasDisks && !t.fitsAsPrimary()
 	case r.Speaker == t.Self.Name:
 		return r.Generation >= t.named // equal after the witness was restored
 	}

@@ -13,7 +13,7 @@ func (s *site) yield(from, to *Tracker, y *Yield) {
 
 func TestYieldPartsNoHistories(t *testing.T) {
 	s, a, b := newProtected()
-	s.claim(b, Write{HasVM: true})
+	s.claim(b, Write{HasQEMU: true})
 	meet(a, b)
 	s.yield(b, a, b.OfferYield("a", 0))
 	if why := a.ObjectToStart(); why != "" || !a.TakesYield() || !a.IsOfAnotherRun() {
@@ -28,9 +28,9 @@ func TestYieldPartsNoHistories(t *testing.T) {
 func TestYieldNeedsTheCommonEpoch(t *testing.T) {
 	s, a, b := newProtected()
 	backup := a.Report().History
-	s.claim(a, Write{HasVM: true})
+	s.claim(a, Write{HasQEMU: true})
 	s.protect(a, b)
-	s.claim(b, Write{HasVM: true})
+	s.claim(b, Write{HasQEMU: true})
 	meet(a, b)
 	offer := b.OfferYield("a", 0)
 	a = s.start("a", "A", backup)

@@ -188,13 +188,13 @@ func TestRecordThatWentBack(t *testing.T) {
 		case pair.Swap:
 			r, err := a.Swap(within(t, longEnough), act.Prev, act.Next)
 			ev = pair.SwapResult(act.Op, r, err)
-		case pair.FindVM:
-			ev = pair.VMFound{Op: act.Op, Found: true}
-		case pair.FreeVM:
-			ev = pair.VMFreed{Op: act.Op}
+		case pair.FindQEMU:
+			ev = pair.QEMUFound{Op: act.Op, Found: true}
+		case pair.FreeQEMU:
+			ev = pair.QEMUFreed{Op: act.Op}
 		case pair.Speak:
 			ev = pair.Speaking{Op: act.Op}
-		case pair.EndVM:
+		case pair.EndQEMU:
 			t.Fatalf("the guest is ended: %s", m.Reason())
 		}
 		if todo = todo[1:]; ev != nil {

@@ -295,7 +295,7 @@ inline step(i, j, k) {
 	/* A VM dies. */
 	:: vm[i] ->
 		if
-		:: st[i] == alone || st[i] == copying -> forget(i); st[i] = alone; launch(i)	/* handleLostVM */
+		:: st[i] == alone || st[i] == copying -> forget(i); st[i] = alone; launch(i)	/* handleLostQEMU */
 		:: st[i] == ahead -> launch(i)
 		:: HELD(i) || TAKER(i) -> fence(i)	/* handOver; toStandby */
 		:: st[i] == claiming || st[i] == idle -> end(i)

@@ -431,7 +431,7 @@ var pages = []page{
 				"waived.session = m.session\n\t\tm.saveDisksCurrent(0)", "waived.session = m.session"},
 			{"waiver-before-note-is-gone", "TestScenarios", "a waiver waits for the deletion of the note",
 				"|| m.disks.SaveOp != 0", ""},
-			{"waiver-with-living-vm", "TestWaiverWaitsForTheEndOfTheVM", "a waiver waits for the end of the VM",
+			{"waiver-with-living-vm", "TestWaiverWaitsForTheEndOfQEMU", "a waiver waits for the end of the VM",
 				"!hasEnded ||", "!hasEnded && false ||"},
 		}},
 		{"coordinator/pair/coldstart.go", []fault{
@@ -528,7 +528,7 @@ var pages = []page{
 		}},
 		{"coordinator/driver/custody/launch.go", []fault{
 			{"failed-claim-forgets", "TestFailedClaimKeepsTheNote", "the note stays until the VM is taken",
-				"vm, err := c.Host.ClaimVM(", "c.forget()\n\tvm, err := c.Host.ClaimVM("},
+				"qemu, err := c.Host.ClaimQEMU(", "c.forget()\n\tqemu, err := c.Host.ClaimQEMU("},
 			{"launch-for-other-program", "TestVMOfAnotherProgramIsNotLaunched", "a VM that another program starts is launched only on request",
 				"c.launches.Load() || !c.Pair.VM.Adopt", "true"},
 		}},

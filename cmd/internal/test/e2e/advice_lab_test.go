@@ -152,7 +152,7 @@ func (a *adviceLab) runScript(script string, starve time.Duration) {
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, time.Second
 	if starve > 0 {
 		st, began := status(t, a.Lab), time.Now()
-		vm, err := a.VM(other(st.Speaker))
+		vm, err := a.FindQEMU(other(st.Speaker))
 		must.OK(t, err)
 		starveProcess(t, vm, cmd, func() bool {
 			return time.Since(began) >= starve || status(t, a.Lab).Divergences.Count > st.Divergences.Count

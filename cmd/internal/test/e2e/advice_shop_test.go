@@ -126,7 +126,7 @@ func followAdviceInShop(t *testing.T) {
 		if n := status(t, a.Lab).Divergences.Count - st.Divergences.Count; n < 2 {
 			t.Errorf("five values that the shop keeps have caused only %d divergences", n)
 		}
-		fault(t, a.Lab, lab.KillVM, st.Speaker)
+		fault(t, a.Lab, lab.KillQEMU, st.Speaker)
 		c.client.CloseIdleConnections()
 		if lost := c.findLost(); len(lost) > 0 {
 			t.Errorf("the takeover has lost %s", strings.Join(lost, ", "))

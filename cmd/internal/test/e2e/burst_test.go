@@ -37,7 +37,7 @@ func TestBurstOfNewMemory(t *testing.T) {
 		t.Fatalf("the generation is %d, and was %d\n%s", now.Generation, before.Generation, l.Logs(40))
 	}
 
-	fault(t, l, lab.KillVM, before.Speaker)
+	fault(t, l, lab.KillQEMU, before.Speaker)
 	awaitSpeaker(t, l, before)
 	must.OK(t, l.Files().Check(t.Context(), map[client.File]int64{file: size}))
 }

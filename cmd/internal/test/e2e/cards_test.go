@@ -49,7 +49,7 @@ func TestTwoCards(t *testing.T) {
 			if len(now.Cards) != 2 || now.Cards[1].MAC != second || now.Cards[1].Released.Agreed == 0 || now.Cards[0].Released.Agreed == 0 {
 				t.Errorf("the cards' status: %+v", now.Cards)
 			}
-			fault(t, l, lab.KillVM, now.Speaker)
+			fault(t, l, lab.KillQEMU, now.Speaker)
 			mark()
 			after, d := awaitSpeaker(t, l, now)
 			t.Logf("%s -> %s after %v: %s", now.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)

@@ -106,7 +106,7 @@ func TestCare(t *testing.T) {
 		t.Errorf("an interrupted backup says %q", said)
 	}
 	said := slow(other(before.Speaker), "taken-over", func(*exec.Cmd) {
-		fault(t, l, lab.KillVM, before.Speaker)
+		fault(t, l, lab.KillQEMU, before.Speaker)
 		awaitSpeaker(t, l, before)
 	})
 	if !strings.Contains(said, "start the backup again") {

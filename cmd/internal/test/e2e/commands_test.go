@@ -74,7 +74,7 @@ var situations = []situation{
 		undo, err := a.l.SlowWire(a.t.Context(), "100mbit")
 		must.OK(a.t, err)
 		before := status(a.t, a.l)
-		fault(a.t, a.l, lab.KillVM, before.Standby)
+		fault(a.t, a.l, lab.KillQEMU, before.Standby)
 		a.await("the copy", func(st *lab.Status) bool { return st.State == "syncing" || st.Generation > before.Generation+1 })
 		return undo
 	}},
@@ -87,7 +87,7 @@ var situations = []situation{
 	{name: "stopped", enter: func(a *admin) func() { return a.prepare("shutdown guest") }},
 	{name: "the secondary's host is off", enter: func(a *admin) func() { return a.switchOff(status(a.t, a.l).Standby) }},
 	{name: "being taken over", enter: func(a *admin) func() {
-		fault(a.t, a.l, lab.KillVM, status(a.t, a.l).Speaker)
+		fault(a.t, a.l, lab.KillQEMU, status(a.t, a.l).Speaker)
 		return func() {}
 	}},
 }

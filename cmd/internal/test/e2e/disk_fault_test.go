@@ -376,7 +376,7 @@ func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	before := status(t, f.Lab)
 	c := captureAt(t, f.Lab, speaker, preamblesOnly)
-	fault(t, f.Lab, lab.KillVM, secondary) // so that the connections are opened again, and seen
+	fault(t, f.Lab, lab.KillQEMU, secondary) // so that the connections are opened again, and seen
 	awaitSpeaker(t, f.Lab, before)
 	if err := f.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
@@ -405,7 +405,7 @@ func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
 	t.Helper()
 	since := time.Now()
 	fault(t, f.Lab, lab.KillColod, secondary)
-	fault(t, f.Lab, lab.KillVM, secondary)
+	fault(t, f.Lab, lab.KillQEMU, secondary)
 	if err := f.AwaitState(t.Context(), "solo"); err != nil {
 		t.Fatal(err)
 	}
@@ -477,7 +477,7 @@ func (f *faultLab) echo() error { return f.AwaitGuest(context.Background()) }
 // judge ends everything at once and looks at both images.
 func (f *faultLab) judge(t *testing.T) {
 	t.Helper()
-	for _, kind := range []string{lab.KillColod, lab.KillVM} {
+	for _, kind := range []string{lab.KillColod, lab.KillQEMU} {
 		for _, node := range []string{lab.NodeA, lab.NodeB} {
 			fault(t, f.Lab, kind, node)
 		}

@@ -46,7 +46,7 @@ func killInCheckpoints(t *testing.T, mode string, rng *rand.Rand) {
 	clients := begin(t, l, working, client.Load{Kind: client.Echo, Rate: 10 << 10}, client.Load{Kind: client.Redis, Size: 1, Rate: 5})
 	ranAhead, n := 0, rounds(6, 200)
 	for round := range n {
-		kind := []string{lab.KillVM, lab.KillColod, lab.KillNode}[round/2%3]
+		kind := []string{lab.KillQEMU, lab.KillColod, lab.KillNode}[round/2%3]
 		before := status(t, l)
 		victim, role := before.Speaker, "primary"
 		if round%2 == 1 {
@@ -89,13 +89,13 @@ func awaitReplication(t *testing.T, l *lab.Lab) {
 // prepareKill returns a fault that hits at once. A host is frozen first, because its end takes a
 // while.
 func prepareKill(t *testing.T, l *lab.Lab, kind, node string) func() {
-	vm, err := l.VM(node)
+	vm, err := l.FindQEMU(node)
 	must.OK(t, err)
 	daemon, err := l.Daemon(node)
 	must.OK(t, err)
 	return func() {
 		switch kind {
-		case lab.KillVM:
+		case lab.KillQEMU:
 			must.OK(t, syscall.Kill(vm, syscall.SIGKILL))
 		case lab.KillColod:
 			must.OK(t, syscall.Kill(daemon, syscall.SIGKILL))

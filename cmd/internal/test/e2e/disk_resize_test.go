@@ -82,7 +82,7 @@ func TestDiskResize(t *testing.T) {
 		t.Fatal(err)
 	}
 	before = status(t, l)
-	fault(t, l, lab.KillVM, before.Speaker)
+	fault(t, l, lab.KillQEMU, before.Speaker)
 	awaitSpeaker(t, l, before)
 	has(96<<11, 80<<11)
 	for at, want := range map[int]string{31: old, 79: grown} {
@@ -104,7 +104,7 @@ func TestDiskResize(t *testing.T) {
 	larger("started again", true)
 	says(before.Speaker, "the VM has 320M of memory, and keeps this when host "+before.Speaker+" starts it, although the configuration there says 256M")
 	before = status(t, l)
-	fault(t, l, lab.KillVM, before.Speaker)
+	fault(t, l, lab.KillQEMU, before.Speaker)
 	awaitSpeaker(t, l, before)
 	larger("taken over", true)
 }

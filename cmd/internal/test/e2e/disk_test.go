@@ -55,7 +55,7 @@ func TestDisk(t *testing.T) {
 		}
 		gap, longest := watchedDisk(t, l, loads, answered, func() {
 			inGuest(t, l, fmt.Sprintf("echo round %d >> /mnt/log && sync", i))
-			fault(t, l, lab.KillVM, victim)
+			fault(t, l, lab.KillQEMU, victim)
 			start := time.Now()
 			awaitSpeaker(t, l, before)
 			if err := l.AwaitState(t.Context(), "protected"); err != nil {
@@ -94,7 +94,7 @@ func TestDisk(t *testing.T) {
 		t.Error("the shared image has changed")
 	}
 	// Everything dies at once.
-	for _, kind := range []string{lab.KillColod, lab.KillVM} {
+	for _, kind := range []string{lab.KillColod, lab.KillQEMU} {
 		for _, node := range []string{lab.NodeA, lab.NodeB} {
 			fault(t, l, kind, node)
 		}

@@ -23,7 +23,7 @@ func TestSecondaryRunsInEpochs(t *testing.T) {
 	must.OK(t, err)
 	st := status(t, l)
 	readUsage := func(host string) time.Duration {
-		pid, err := l.VM(host)
+		pid, err := l.FindQEMU(host)
 		must.OK(t, err)
 		var used unix.Timespec
 		must.OK(t, unix.ClockGettime(int32(^pid<<3|2), &used)) // the clock of clock_getcpuclockid(3)

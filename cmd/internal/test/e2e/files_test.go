@@ -50,7 +50,7 @@ func loseUnderFileLoad(t *testing.T, l *lab.Lab, s *client.Session, i int, rando
 	now := await(working)
 	await(func(r client.Report) bool { return r.Rounds > now.Rounds && r.Last == client.FilesChanging })
 	before := status(t, l)
-	kind, node := lab.KillVM, before.Speaker
+	kind, node := lab.KillQEMU, before.Speaker
 	switch i % 3 {
 	case 0:
 		node = other(node)

@@ -32,7 +32,7 @@ func TestNothingGrows(t *testing.T) {
 		for role, host := range map[string]string{"primary": st.Speaker, "secondary": st.Standby} {
 			daemon, err := l.Daemon(host)
 			must.OK(t, err)
-			qemu, err := l.VM(host)
+			qemu, err := l.FindQEMU(host)
 			must.OK(t, err)
 			note := func(what string, n int) { series[role+"'s "+what] = append(series[role+"'s "+what], n) }
 			for name, pid := range map[string]int{"daemon": daemon, "QEMU": qemu} {

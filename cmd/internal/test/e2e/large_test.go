@@ -54,7 +54,7 @@ func TestLarge(t *testing.T) {
 		loads = append(loads, load)
 	}
 	gap, _ := watched(t, l, loads, 2*time.Second, func(mark func()) {
-		fault(t, l, lab.KillVM, first.Speaker)
+		fault(t, l, lab.KillQEMU, first.Speaker)
 		mark()
 		awaitSpeaker(t, l, first)
 	})

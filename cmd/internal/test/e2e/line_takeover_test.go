@@ -43,7 +43,7 @@ func runLineTakeovers(t *testing.T, l *lab.Lab, count int) {
 	for round := range count {
 		// The hosts take turns, so eight rounds give each one both faults, with and without holes.
 		hasHoles := []bool{true, true, false, false}[round%4]
-		kind := []string{lab.KillVM, lab.KillNode, lab.KillNode, lab.KillVM, lab.KillNode, lab.KillVM, lab.KillVM, lab.KillNode}[round%8]
+		kind := []string{lab.KillQEMU, lab.KillNode, lab.KillNode, lab.KillQEMU, lab.KillNode, lab.KillQEMU, lab.KillQEMU, lab.KillNode}[round%8]
 		text := takeoverLines[round%len(takeoverLines)]
 		began := time.Now()
 		takeOverOnLine(t, l, text, seed+uint64(round), kind, hasHoles)

@@ -121,7 +121,7 @@ func (f *life) want() {
 func (f *life) wait() { time.Sleep(time.Duration(f.rng.IntN(4000)) * time.Millisecond) }
 
 func (f *life) trouble(node string) {
-	kinds := []string{"power", "power of both", "bridge", lab.KillVM, lab.KillColod, lab.RestartColod, lab.Partition, lab.Isolate, lab.CutLAN, lab.CutArbiter, lab.StopArbiter}
+	kinds := []string{"power", "power of both", "bridge", lab.KillQEMU, lab.KillColod, lab.RestartColod, lab.Partition, lab.Isolate, lab.CutLAN, lab.CutArbiter, lab.StopArbiter}
 	kind := kinds[f.rng.IntN(len(kinds))]
 	f.note("%s at %s", kind, node)
 	switch kind {
@@ -134,7 +134,7 @@ func (f *life) trouble(node string) {
 		if out, err := f.l.Command(f.t.Context(), node, "sh", "-c", remake).CombinedOutput(); err != nil {
 			f.t.Fatalf("make the bridge of %s again: %v: %s", node, err, out)
 		}
-	case lab.KillVM, lab.KillColod, lab.RestartColod:
+	case lab.KillQEMU, lab.KillColod, lab.RestartColod:
 		if _, err := f.l.Fault(f.t.Context(), kind, node); err != nil {
 			f.note("there was none")
 		}

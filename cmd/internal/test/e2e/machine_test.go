@@ -40,7 +40,7 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 		must.OK(t, l.AwaitState(ctx, "protected"))
 		run(lab.Client, "curl", "-sSf", "-m", "60", "-o", "/dev/null", "http://"+image.GuestIPv4+"/static/100000")
 		for _, node := range l.Nodes() {
-			pid, err := l.VM(node)
+			pid, err := l.FindQEMU(node)
 			must.OK(t, err)
 			got := hardware.ReadTraits(strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00"))
 			if !got.NoVAPIC || !slices.Equal(slices.Collect(maps.Values(got.MTUs)), []uint16{1400}) {
@@ -61,7 +61,7 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 
 	// The former primary's host has the secondary now.
 	for _, node := range l.Nodes() {
-		pid, err := l.VM(node)
+		pid, err := l.FindQEMU(node)
 		must.OK(t, err)
 		if score := readFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid)); strings.HasPrefix(score, "1000") != (node == st.Speaker) {
 			t.Errorf("the OOM score on %s is %s", node, score)

@@ -47,7 +47,7 @@ func TestChangingMemory(t *testing.T) {
 			_ = l.Operate(t.Context(), before.Speaker, "checkpoint", before.Pair) // it is cut off
 		}()
 		time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond)
-		fault(t, l, lab.KillVM, before.Speaker)
+		fault(t, l, lab.KillQEMU, before.Speaker)
 		awaitSpeaker(t, l, before)
 		<-asked
 		agains = append(agains, float64(again(t, l).Milliseconds()))

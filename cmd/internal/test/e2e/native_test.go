@@ -44,12 +44,12 @@ func soundByItself(t *testing.T, l *lab.Lab) {
 	if err != nil || !bytes.Contains(out, []byte("bits_per_second")) {
 		t.Errorf("iperf3: %v: %s", err, out)
 	}
-	if said, err := l.Fault(t.Context(), lab.FreezeVM, ""); err != nil {
+	if said, err := l.Fault(t.Context(), lab.FreezeQEMU, ""); err != nil {
 		t.Error(err)
 	} else {
 		t.Log(said)
 	}
-	if said, err := l.Fault(t.Context(), lab.ThawVM, ""); err != nil {
+	if said, err := l.Fault(t.Context(), lab.ThawQEMU, ""); err != nil {
 		t.Error(err)
 	} else {
 		t.Log(said)

@@ -248,7 +248,7 @@ func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 	if !replicating(before) || before.Since.After(start) {
 		t.Errorf("the secondary has not followed all the time: %s since %s: %s", before.State, before.Since, before.Reason)
 	}
-	fault(t, vm.Lab, lab.KillVM, before.Speaker)
+	fault(t, vm.Lab, lab.KillQEMU, before.Speaker)
 	now, took := awaitSpeaker(t, vm.Lab, before)
 	t.Logf("%s -> %s after %v: %s", before.Speaker, now.Speaker, took.Round(time.Millisecond), now.Reason)
 	vm.answers(t, time.Now())

@@ -15,7 +15,7 @@ func TestQ35(t *testing.T) {
 	for round := range n {
 		s := begin(t, l, working, ordinary()...)
 		before := status(t, l)
-		fault(t, l, lab.KillVM, before.Speaker)
+		fault(t, l, lab.KillQEMU, before.Speaker)
 		now, _ := awaitSpeaker(t, l, before)
 		took := again(t, l)
 		t.Logf("round %d: protected again after %.1f s, clients waited %.0f ms", round+1, took.Seconds(), silence(finished(t, s)))

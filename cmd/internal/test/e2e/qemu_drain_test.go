@@ -31,12 +31,12 @@ func TestNBDClientDuringADrain(t *testing.T) {
 			dir, err := os.MkdirTemp("", "colod-drain-") // short enough for sockets
 			must.OK(t, err)
 			defer os.RemoveAll(dir)
-			vm, err := qmp.Launch(ctx, qmp.VMConfig{Name: "drain", RunDir: dir, Binary: binary, Accel: qmp.TCG, Memory: 16 << 20,
+			qemu, err := qmp.Launch(ctx, qmp.QEMUConfig{Name: "drain", RunDir: dir, Binary: binary, Accel: qmp.TCG, Memory: 16 << 20,
 				Args: []string{"-blockdev", "null-co,node-name=n,latency-ns=3000000000"}}, false)
 			must.OK(t, err)
-			defer vm.Close()
-			defer vm.Kill(context.WithoutCancel(ctx))
-			mon, sock := vm.Monitor(), filepath.Join(dir, "nbd")
+			defer qemu.Close()
+			defer qemu.Kill(context.WithoutCancel(ctx))
+			mon, sock := qemu.Monitor(), filepath.Join(dir, "nbd")
 			must.OK(t, mon.Run(ctx, "cont", nil, nil))
 			must.OK(t, mon.Run(ctx, "nbd-server-start", map[string]any{"addr": map[string]any{"type": "unix", "data": map[string]string{"path": sock}}}, nil))
 			must.OK(t, mon.Run(ctx, "block-export-add", map[string]string{"type": "nbd", "id": "n", "node-name": "n"}, nil))
@@ -49,7 +49,7 @@ func TestNBDClientDuringADrain(t *testing.T) {
 				must.OK(t, mon.Run(ctx, "query-status", nil, nil))
 			}
 
-			events, stopped, attempts := vm.Subscribe(0), make(chan error, 1), 0
+			events, stopped, attempts := qemu.Subscribe(0), make(chan error, 1), 0
 			conn, err := nbd.Connect(ctx, sock, func(conn net.Conn, _ bool) error {
 				_, err := io.ReadFull(conn, make([]byte, 18))
 				must.OK(t, err)
@@ -69,7 +69,7 @@ func TestNBDClientDuringADrain(t *testing.T) {
 			must.OK(t, err)
 			defer conn.Close()
 			must.OK(t, <-stopped)
-			if !vm.Version().Less(8, 2, 0) && attempts == 1 {
+			if !qemu.Version().Less(8, 2, 0) && attempts == 1 {
 				t.Error("the handshake has missed the drain, so nothing is shown")
 			}
 		})

@@ -108,7 +108,7 @@ func TestQEMUUpgrade(t *testing.T) {
 		t.Logf("the connection has moved from QEMU %s to %s", before.VM.QEMU, st.VM.QEMU)
 	}
 	before := status(t, l)
-	fault(t, l, lab.KillVM, before.Speaker)
+	fault(t, l, lab.KillQEMU, before.Speaker)
 	reprotect(t, l, before)
 	unbroken(t, s, "after a takeover")
 	finished(t, s)
@@ -151,7 +151,7 @@ func TestReboots(t *testing.T) {
 			l := up(t, "reboots", lab.Options{QEMU: unpackQEMU(t, suite), Accel: "tcg", Memory: "1G", Disk: "256M", Defaults: true})
 			const use = "dd if=/dev/urandom of=/data/f bs=1M count=4 conv=fsync 2>/dev/null; cat /proc/sys/kernel/random/boot_id"
 			boot, st := inGuest(t, l, use), status(t, l)
-			fault(t, l, lab.KillVM, st.Speaker)
+			fault(t, l, lab.KillQEMU, st.Speaker)
 			st = reprotect(t, l, st)
 			must.OK(t, l.Operate(t.Context(), st.Speaker, "migrate", st.Pair))
 			st = reprotect(t, l, st)
@@ -176,7 +176,7 @@ func TestReboots(t *testing.T) {
 				t.Logf("QEMU %s, reboot %d: protected throughout, %.0f s", st.VM.QEMU, i+1, time.Since(start).Seconds())
 			}
 			s := begin(t, l, working, client.Load{Kind: client.Echo, Rate: 4 << 10, Name: "echo"})
-			fault(t, l, lab.KillVM, st.Speaker)
+			fault(t, l, lab.KillQEMU, st.Speaker)
 			awaitSpeaker(t, l, st)
 			unbroken(t, s, "after a takeover")
 			finished(t, s)

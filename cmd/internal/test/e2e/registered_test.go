@@ -86,7 +86,7 @@ func TestForeignMigration(t *testing.T) {
 	t.Logf("generation %d -> %d: %s", before.Generation, after.Generation, after.Reason)
 	time.Sleep(5 * time.Second)
 	for _, n := range lab.Nodes {
-		if pid, err := l.VM(n); err == nil {
+		if pid, err := l.FindQEMU(n); err == nil {
 			t.Errorf("process %d of node %s runs the guest that was migrated away", pid, n)
 		}
 	}

@@ -94,9 +94,9 @@ func TestReload(t *testing.T) {
 		}
 	}
 	changeOwnEntry(lab.NodeA, "tls")
-	fault(t, l, lab.KillVM, lab.NodeA)
+	fault(t, l, lab.KillQEMU, lab.NodeA)
 	changeOwnEntry(lab.NodeB, "plain") // with connections that have lived through a takeover
-	fault(t, l, lab.KillVM, lab.NodeB)
+	fault(t, l, lab.KillQEMU, lab.NodeB)
 	awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
 	t.Logf("clients waited %.0f ms", silence(finished(t, s)))
 }

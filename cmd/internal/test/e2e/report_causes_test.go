@@ -131,7 +131,7 @@ func (r *reportLab) causes(t *testing.T) {
 	job := r.findLongJob(500 * time.Millisecond)
 	lag := r.until("lagging secondary", func() {
 		st := r.protected()
-		vm, err := r.VM(other(st.Speaker))
+		vm, err := r.FindQEMU(other(st.Speaker))
 		if err != nil {
 			return // it has just been lost
 		}

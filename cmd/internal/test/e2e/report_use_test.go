@@ -89,7 +89,7 @@ func (r *reportLab) page(t *testing.T) {
 				}
 				return strings.Join(names, "\n"), nil
 			},
-			"kill": func(string) (string, error) { return r.Fault(t.Context(), lab.KillVM, st.Speaker) },
+			"kill": func(string) (string, error) { return r.Fault(t.Context(), lab.KillQEMU, st.Speaker) },
 		},
 	})
 	if err != nil {

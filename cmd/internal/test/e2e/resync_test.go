@@ -76,7 +76,7 @@ func TestResync(t *testing.T) {
 		}},
 		{"secondary's power", changes, func(_, s string) { powerCut(s) }},
 		{"primary's colod", either, func(p, _ string) { fault(t, l, lab.KillColod, p) }},
-		{"primary's VM", changes, func(p, _ string) { fault(t, l, lab.KillVM, p) }},
+		{"primary's VM", changes, func(p, _ string) { fault(t, l, lab.KillQEMU, p) }},
 	}
 	// Every second pass has the scattered writes. A short run ends after its first three cases.
 	s := newScatterer(t, l, "vdc")

@@ -34,7 +34,7 @@ func screens(t *testing.T, l *lab.Lab) {
 				return guest("for i in $(seq 100); do [ -e /tmp/typed ] && break; sleep 0.1; done; cat /tmp/typed || true")
 			},
 			"kill": func(string) (string, error) {
-				if _, err := l.Fault(t.Context(), lab.KillVM, before.Speaker); err != nil {
+				if _, err := l.Fault(t.Context(), lab.KillQEMU, before.Speaker); err != nil {
 					return "", err
 				}
 				awaitSpeaker(t, l, before)

@@ -48,7 +48,7 @@ func TestSecrets(t *testing.T) {
 				t.Fatalf("write in the guest: %d bytes came back: %v", len(out), err)
 			}
 			before := status(t, l)
-			fault(t, l, lab.KillVM, other(before.Speaker)) // all of the memory is copied again
+			fault(t, l, lab.KillQEMU, other(before.Speaker)) // all of the memory is copied again
 			awaitSpeaker(t, l, before)
 			if err := l.AwaitState(t.Context(), "protected"); err != nil {
 				t.Fatal(err)

@@ -138,7 +138,7 @@ func TestEveryKey(t *testing.T) {
 			must.OK(t, l.Operate(t.Context(), node, set...))
 		}
 	}
-	fault(t, l, lab.KillVM, lab.NodeA)
+	fault(t, l, lab.KillQEMU, lab.NodeA)
 	awaitPairProtected(t, l, lab.NodeB, name, now.Generation)
 	t.Logf("%d keys; clients waited %.0f ms at most", len(keys), silence(finished(t, s)))
 }

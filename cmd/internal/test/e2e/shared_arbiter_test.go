@@ -203,7 +203,7 @@ func TestArbiterNotReady(t *testing.T) {
 				if now := status(t, l); !replicating(now) {
 					t.Errorf("a healthy pair is %s: %s", now.State, now.Reason)
 				}
-				fault(t, l, lab.KillVM, before.Speaker)
+				fault(t, l, lab.KillQEMU, before.Speaker)
 				time.Sleep(2 * time.Second) // nobody may speak meanwhile
 				if now, err := l.NodeStatus(ctx, before.Standby); err != nil || now.State != "claiming" {
 					t.Errorf("without the record the other node is %+v, %v", now, err)

@@ -126,7 +126,7 @@ func TestFetchSurvives(t *testing.T) {
 			}, 3*time.Second, func(mark func()) {
 				time.Sleep(time.Duration(rng.IntN(1500)) * time.Millisecond)
 				before := status(t, l)
-				fault(t, l, lab.KillVM, before.Speaker)
+				fault(t, l, lab.KillQEMU, before.Speaker)
 				mark()
 				awaitSpeaker(t, l, before)
 			})

@@ -26,7 +26,7 @@ func TestFailoversInARow(t *testing.T) {
 		before := status(t, l)
 		unbroken(t, s, "before")
 		// Daemons live on in most rounds, or nothing could be said about their growth.
-		kind := []string{lab.KillVM, "failover", lab.KillVM, "failover", lab.KillVM}[i%5]
+		kind := []string{lab.KillQEMU, "failover", lab.KillQEMU, "failover", lab.KillQEMU}[i%5]
 		if i%20 == 12 {
 			kind = lab.KillNode
 		}

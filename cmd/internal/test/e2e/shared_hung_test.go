@@ -51,7 +51,7 @@ func TestHungVM(t *testing.T) {
 					}()
 					time.Sleep(20 * time.Millisecond)
 				}
-				fault(t, l, lab.FreezeVM, node)
+				fault(t, l, lab.FreezeQEMU, node)
 				mark()
 				after, d := awaitSpeaker(t, l, before)
 				t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)

@@ -207,13 +207,13 @@ func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string)
 // client loses a byte.
 func TestLossOfPrimary(t *testing.T) {
 	sharing(t)
-	campaign(t, lab.KillVM, rounds(2, 20), func(st *lab.Status) string { return st.Speaker })
+	campaign(t, lab.KillQEMU, rounds(2, 20), func(st *lab.Status) string { return st.Speaker })
 }
 
 // TestLossOfSecondary loses the twin instead.
 func TestLossOfSecondary(t *testing.T) {
 	sharing(t)
-	campaign(t, lab.KillVM, rounds(1, 20), func(st *lab.Status) string { return other(st.Speaker) })
+	campaign(t, lab.KillQEMU, rounds(1, 20), func(st *lab.Status) string { return other(st.Speaker) })
 }
 
 // TestLossOfNode loses the primary's whole host, of which nobody is told: the
@@ -239,8 +239,8 @@ func TestOtherFaults(t *testing.T) {
 		{kind: lab.KillColod, mend: lab.Heal},
 		{kind: lab.KillColod, secondary: true, slow: true, mend: lab.Heal},
 		{kind: lab.Partition, wire: true, slow: true, mend: lab.Heal},
-		{kind: lab.FreezeVM, slow: true, mend: lab.Heal},
-		{kind: lab.FreezeVM, secondary: true, slow: true, mend: lab.Heal},
+		{kind: lab.FreezeQEMU, slow: true, mend: lab.Heal},
+		{kind: lab.FreezeQEMU, secondary: true, slow: true, mend: lab.Heal},
 	} {
 		if f.slow && !long {
 			continue

@@ -44,7 +44,7 @@ var operations = []operation{
 // none is the column without a fault.
 const none = "none"
 
-var plannedFaults = []string{none, lab.KillVM, lab.KillNode, lab.KillColod, lab.Partition}
+var plannedFaults = []string{none, lab.KillQEMU, lab.KillNode, lab.KillColod, lab.Partition}
 
 // cell is what came of one operation under one fault.
 type cell struct {
@@ -190,7 +190,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 	}
 	if after.State == "stopped" {
 		for _, n := range l.Nodes() {
-			if pid, err := l.VM(n); err == nil {
+			if pid, err := l.FindQEMU(n); err == nil {
 				t.Errorf("the guest was ended, and process %d of node %s still runs it", pid, n)
 			}
 		}

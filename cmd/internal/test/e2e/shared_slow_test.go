@@ -27,17 +27,17 @@ func TestSlowCopy(t *testing.T) {
 		count++
 	}
 
-	fault(t, l, lab.FreezeVM, last)
+	fault(t, l, lab.FreezeQEMU, last)
 	fault(t, l, lab.KillNode, lost)
 	time.Sleep(heartbeatTimeout + slow)
-	fault(t, l, lab.ThawVM, last)
+	fault(t, l, lab.ThawQEMU, last)
 	goesOn("when its last copy was slow to take over")
 
-	fault(t, l, lab.FreezeVM, last)
+	fault(t, l, lab.FreezeQEMU, last)
 	time.Sleep(slow / 2) // colod takes note of it
 	fault(t, l, lab.KillColod, last)
 	time.Sleep(slow)
-	fault(t, l, lab.ThawVM, last)
+	fault(t, l, lab.ThawQEMU, last)
 	goesOn("when colod found it and it did not answer")
 
 	fault(t, l, lab.Heal, "")
@@ -48,11 +48,11 @@ func TestSlowCopy(t *testing.T) {
 	}
 	goesOn("when it was protected again")
 
-	fault(t, l, lab.FreezeVM, lost)
+	fault(t, l, lab.FreezeQEMU, lost)
 	before := status(t, l)
 	fault(t, l, lab.KillNode, last)
 	awaitSpeaker(t, l, before) // the copy is to take over, and dies before it can
-	fault(t, l, lab.KillVM, lost)
+	fault(t, l, lab.KillQEMU, lost)
 	if err := l.AwaitGuest(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ var (
 // findFault returns the lab's fault for the case; "" if the part cannot have the sickness.
 func (c sickCase) findFault() string {
 	if c.part == "processor" {
-		return map[string]string{"slow": lab.StarveVM, "hung": lab.FreezeVM, stuttering: lab.FreezeVM}[c.sickness]
+		return map[string]string{"slow": lab.StarveQEMU, "hung": lab.FreezeQEMU, stuttering: lab.FreezeQEMU}[c.sickness]
 	}
 	return map[string]string{"slow": lab.SlowDisk, "hung": lab.HangDisk, "full": lab.FillDisk, "failing": lab.FailDisk, copying: lab.SlowDisk}[c.sickness]
 }

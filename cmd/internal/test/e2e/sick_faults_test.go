@@ -87,7 +87,7 @@ func (s *sickLab) healHosts(t *testing.T) {
 func (s *sickLab) stutter(ctx context.Context, host string) {
 	for pid := 0; ctx.Err() == nil; time.Sleep(stutterGo) {
 		if pid == 0 || unix.Kill(pid, unix.SIGSTOP) != nil {
-			pid, _ = s.VM(host) // 0 while there is none
+			pid, _ = s.FindQEMU(host) // 0 while there is none
 			continue
 		}
 		time.Sleep(stutterStop)

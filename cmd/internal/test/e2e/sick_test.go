@@ -81,7 +81,7 @@ func (s *sickLab) enterState(t *testing.T, state string) (whenSick, whenWell fun
 	case "taking-over":
 		s.load.stop() // a write that meets the sickness before the takeover ends the secondary, and the kill then the last copy
 		s.overlays = s.measureOverlays(t)
-		return func() { fault(t, s.Lab, lab.KillVM, s.primary); s.load.start() }, nothing
+		return func() { fault(t, s.Lab, lab.KillQEMU, s.primary); s.load.start() }, nothing
 	case "maintenance":
 		s.typeCommand(t, "maintenance", "on", "guest")
 		return nothing, func() { s.typeCommand(t, "maintenance", "off", "guest") }

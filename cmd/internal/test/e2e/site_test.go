@@ -56,7 +56,7 @@ func TestChangeAGuest(t *testing.T) {
 	if sizes := listSizes(); third.VM.PID != second.VM.PID || !slices.Equal(sizes, []int64{48, 48}) {
 		t.Errorf("after the enlargement: another QEMU, or images of %v MiB", sizes)
 	}
-	fault(t, l, lab.KillVM, lab.NodeA)
+	fault(t, l, lab.KillQEMU, lab.NodeA)
 	awaitPairProtected(t, l, lab.NodeB, name, third.Generation)
 	finished(t, s)
 

@@ -44,7 +44,7 @@ func size(t *testing.T, smp int, memory string) {
 			if now.Generation == before.Generation && round == 0 {
 				costs(t, smp, memory, before, now, time.Since(start))
 			}
-			fault(t, l, lab.KillVM, now.Speaker)
+			fault(t, l, lab.KillQEMU, now.Speaker)
 			mark()
 			after, d := awaitSpeaker(t, l, now)
 			t.Logf("%s -> %s after %v: %s", now.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)

@@ -58,7 +58,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	inGuest(t, l, "echo update >> /data/log && dd if=/dev/urandom of=/data/update bs=1M count=4 2> /dev/null && sync")
 	updated := log()
 	st = status(t, l) // saving the memory has changed the record
-	fault(t, l, lab.KillVM, st.Speaker)
+	fault(t, l, lab.KillQEMU, st.Speaker)
 	awaitSpeaker(t, l, st)
 	st = awaitRoles(t, l, "", "")
 

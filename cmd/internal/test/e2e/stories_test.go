@@ -98,7 +98,7 @@ func (s *storyLab) CopyStorage(host string, back bool) {
 var imageArgument = regexp.MustCompile(`"filename":"([^"]*/fs/[^/"]*)"`)
 
 func (s *storyLab) ListImages(host string) (images []string) {
-	if pid, err := s.lab.VM(host); err == nil {
+	if pid, err := s.lab.FindQEMU(host); err == nil {
 		for _, match := range imageArgument.FindAllStringSubmatch(readFile(fmt.Sprintf("/proc/%d/cmdline", pid)), -1) {
 			images = append(images, match[1])
 		}

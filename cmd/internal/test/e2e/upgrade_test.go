@@ -100,7 +100,7 @@ func TestUpgrade(t *testing.T) {
 	lose := func(node string) {
 		t.Helper()
 		before := status(t, l)
-		fault(t, l, lab.KillVM, node)
+		fault(t, l, lab.KillQEMU, node)
 		awaitSpeaker(t, l, before)
 	}
 	steps := []struct {

@@ -199,7 +199,7 @@ func (j jobs) testExecTakeover(t *testing.T) {
 	st := awaitRoles(t, j.Lab, "", "")
 	running := j.startBlocked(t, st.Standby, "/tmp/running")
 	j.shell(t, st.Standby, "guest", "echo confirmed >/tmp/confirmed").expect(t, 0, "")
-	fault(t, j.Lab, lab.KillVM, st.Speaker)
+	fault(t, j.Lab, lab.KillQEMU, st.Speaker)
 	running.expect(t, 255, "the result is not known")
 	j.awaitAgent(t, st.Standby, "guest")
 	if out := j.shell(t, st.Speaker, "guest", "cat /tmp/running /tmp/confirmed").expect(t, 0, ""); out != "started\nconfirmed\n" {

@@ -41,7 +41,7 @@ type order struct {
 type hostPlatform struct {
 	*platformtest.Platform
 	stateDir string
-	vm       atomic.Pointer[vm]
+	qemu     atomic.Pointer[standInQEMU]
 	isDoomed atomic.Bool // it loses power when it has won the record, before it sends anything
 }
 
@@ -65,35 +65,35 @@ func (h *hostPlatform) OpenDataPath(p *config.Pair, path platform.Path, log zero
 	return doomedPath{d.(*platformtest.DataPath), h}, nil
 }
 
-func (h *hostPlatform) LaunchVM(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.VM, error) {
+func (h *hostPlatform) LaunchQEMU(ctx context.Context, p *config.Pair, dir string, incoming bool) (platform.QEMU, error) {
 	layout := machine.Disks(p, h.stateDir)
 	if _, err := machine.PrepareDisks(ctx, layout, incoming); err != nil {
 		return nil, err
 	}
-	plain, err := h.Platform.LaunchVM(ctx, p, dir, incoming)
+	plain, err := h.Platform.LaunchQEMU(ctx, p, dir, incoming)
 	if err != nil {
 		return nil, err
 	}
-	v := &vm{VM: plain.(*platformtest.VM)}
+	v := &standInQEMU{QEMU: plain.(*platformtest.QEMU)}
 	if err := v.open(ctx, layout, dir, incoming); err != nil {
 		return nil, errors.Join(err, v.Kill(ctx))
 	}
-	h.vm.Store(v)
+	h.qemu.Store(v)
 	return v, nil
 }
 
-func (h *hostPlatform) AdoptVM(context.Context, string) (platform.VM, error) {
-	if v := h.vm.Load(); v != nil && v.Lives() {
+func (h *hostPlatform) AdoptQEMU(context.Context, string) (platform.QEMU, error) {
+	if v := h.qemu.Load(); v != nil && v.Lives() {
 		return v, nil
 	}
-	return nil, qmp.ErrNoVM
+	return nil, qmp.ErrNoQEMU
 }
 
 func (h *hostPlatform) WatchNetwork(func()) (func(), error) { return func() {}, nil }
 
 // obey carries out an order to the VM.
 func (h *hostPlatform) obey(o order) (answer []string) {
-	v := h.vm.Load()
+	v := h.qemu.Load()
 	switch {
 	case v == nil || !v.Lives():
 	case o.What == "images":

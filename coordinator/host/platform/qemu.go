@@ -10,10 +10,10 @@ import (
 	"colod/qmp"
 )
 
-// VM is the QEMU process of one copy of a VM, with all that colod does with it. It is *qmp.VM,
+// QEMU is the QEMU process of one copy of a VM, with all that colod does with it. It is *qmp.QEMU,
 // except for the type of the events. Code that needs only a part of it takes the interface of that
 // part.
-type VM interface {
+type QEMU interface {
 	Process
 	Machine
 	Runner

@@ -19,10 +19,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// vm stands in for QEMU. It adds disks to the stand-in of platformtest, and COLO with a stand-in in
+// standInQEMU stands in for QEMU. It adds disks to the stand-in of platformtest, and COLO with a stand-in in
 // another process.
-type vm struct {
-	*platformtest.VM
+type standInQEMU struct {
+	*platformtest.QEMU
 	blockLayer
 	monitor     *qmp.Monitor
 	overlays    string      // their directory
@@ -31,7 +31,7 @@ type vm struct {
 	lastWords   atomic.Pointer[order]
 }
 
-func (v *vm) open(ctx context.Context, l *disk.Layout, dir string, incoming bool) error {
+func (v *standInQEMU) open(ctx context.Context, l *disk.Layout, dir string, incoming bool) error {
 	v.nodes, v.jobs, v.exports, v.drives = map[string]*node{}, map[string]*job{}, map[string]*nodeExport{}, map[string]any{}
 	v.overlays = l.Dir
 	v.isSecondary.Store(incoming)
@@ -60,7 +60,7 @@ func (v *vm) open(ctx context.Context, l *disk.Layout, dir string, incoming bool
 	return err
 }
 
-func (v *vm) serveMonitor(conn net.Conn) {
+func (v *standInQEMU) serveMonitor(conn net.Conn) {
 	go func() { <-v.Died(); conn.Close() }()
 	fmt.Fprintln(conn, `{"QMP": {"version": {"qemu": {"major": 7, "minor": 2}}}}`)
 	for in := bufio.NewScanner(conn); in.Scan(); {
@@ -95,10 +95,10 @@ func (v *vm) serveMonitor(conn net.Conn) {
 	}
 }
 
-func (v *vm) Monitor() *qmp.Monitor { return v.monitor }
+func (v *standInQEMU) Monitor() *qmp.Monitor { return v.monitor }
 
 // save writes a label, as a file system would, and each marker to a place of its own.
-func (v *vm) save(o order) bool {
+func (v *standInQEMU) save(o order) bool {
 	st, err := v.QueryStatus(context.Background())
 	saved := err == nil && st.Running && !v.isSecondary.Load()
 	for i, marker := range o.Markers {
@@ -111,7 +111,7 @@ func (v *vm) save(o order) bool {
 	return saved
 }
 
-func (v *vm) SystemPowerdown(context.Context) error {
+func (v *standInQEMU) SystemPowerdown(context.Context) error {
 	if o := v.lastWords.Swap(nil); o != nil {
 		v.save(*o)
 	}
@@ -121,13 +121,13 @@ func (v *vm) SystemPowerdown(context.Context) error {
 	return nil
 }
 
-func (v *vm) Kill(ctx context.Context) error {
+func (v *standInQEMU) Kill(ctx context.Context) error {
 	v.closeDisks()
 	defer v.cutStream()
-	return v.VM.Kill(ctx)
+	return v.QEMU.Kill(ctx)
 }
 
-func (v *vm) closeDisks() {
+func (v *standInQEMU) closeDisks() {
 	for _, m := range v.images {
 		m.Close()
 	}
@@ -141,14 +141,14 @@ func (v *vm) closeDisks() {
 	}
 }
 
-func (v *vm) cutStream() {
+func (v *standInQEMU) cutStream() {
 	if conn := v.stream.Swap(nil); conn != nil {
 		(*conn).Close()
 	}
 }
 
 // checkpoint pauses the VM, and returns the time of the event with which it resumes.
-func (v *vm) checkpoint() (resumed time.Time) {
+func (v *standInQEMU) checkpoint() (resumed time.Time) {
 	events, stop := v.Events()
 	defer stop()
 	v.Stop(context.Background())
@@ -162,7 +162,7 @@ func (v *vm) checkpoint() (resumed time.Time) {
 }
 
 // PrepareSecondary waits for the state stream, on which each byte stands for a checkpoint.
-func (v *vm) PrepareSecondary(ctx context.Context, socket string) error {
+func (v *standInQEMU) PrepareSecondary(ctx context.Context, socket string) error {
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		return err
@@ -179,13 +179,13 @@ func (v *vm) PrepareSecondary(ctx context.Context, socket string) error {
 			v.checkpoint()
 		}
 		if v.stream.Load() != nil {
-			v.VM.TriggerCheckpoint(ctx) // without a peer, this reports the end of COLO
+			v.QEMU.TriggerCheckpoint(ctx) // without a peer, this reports the end of COLO
 		}
 	})
 	return nil
 }
 
-func (v *vm) StartColo(ctx context.Context, socket string) (time.Time, error) {
+func (v *standInQEMU) StartColo(ctx context.Context, socket string) (time.Time, error) {
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
 		return time.Time{}, err
@@ -199,18 +199,18 @@ func (v *vm) StartColo(ctx context.Context, socket string) (time.Time, error) {
 	return v.checkpoint(), nil
 }
 
-func (v *vm) TriggerCheckpoint(ctx context.Context) error {
+func (v *standInQEMU) TriggerCheckpoint(ctx context.Context) error {
 	if conn := v.stream.Load(); conn != nil {
 		if _, err := (*conn).Write([]byte{1}); err == nil {
 			go v.checkpoint()
 			return nil
 		}
 	}
-	return v.VM.TriggerCheckpoint(ctx)
+	return v.QEMU.TriggerCheckpoint(ctx)
 }
 
 // LostHeartbeat of a secondary also closes its overlays, as QEMU does when it has committed them.
-func (v *vm) LostHeartbeat(ctx context.Context) (time.Time, error) {
+func (v *standInQEMU) LostHeartbeat(ctx context.Context) (time.Time, error) {
 	v.cutStream()
 	if v.isSecondary.Swap(false) {
 		v.mu.Lock()
@@ -223,5 +223,5 @@ func (v *vm) LostHeartbeat(ctx context.Context) (time.Time, error) {
 		}
 		v.mu.Unlock()
 	}
-	return v.VM.LostHeartbeat(ctx)
+	return v.QEMU.LostHeartbeat(ctx)
 }

@@ -25,9 +25,9 @@ func (m *monitored) Unanswered() int                                 { return m.
 func (m *monitored) Monitor() *qmp.Monitor                           { return nil }
 func (m *monitored) Tend(context.Context)                            {}
 
-// TestVMWatch: the process of a QEMU that answers is read only once a second, and one that is
+// TestQEMUWatch: the process of a QEMU that answers is read only once a second, and one that is
 // stopped is found when its monitor falls silent.
-func TestVMWatch(t *testing.T) {
+func TestQEMUWatch(t *testing.T) {
 	cmd := exec.Command("cat")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	_, err := cmd.StdinPipe()
@@ -38,8 +38,8 @@ func TestVMWatch(t *testing.T) {
 	must.OK(t, cmd.Process.Signal(syscall.SIGSTOP))
 	must.Come(t, "the process is stopped", func() bool { v, _ := ReadProcess(cmd.Process.Pid); return v.Stopped })
 
-	vm := &monitored{pid: cmd.Process.Pid}
-	w := &qemuWatch{vm: vm, waits: func() (bool, Awaits) { return false, Awaits{} }, start: time.Now()}
+	qemu := &monitored{pid: cmd.Process.Pid}
+	w := &qemuWatch{qemu: qemu, waits: func() (bool, Awaits) { return false, Awaits{} }, start: time.Now()}
 	watch := func() (err error) { // for as long as a stopped process may take to be found
 		for range hangStopped / HangLook {
 			w.start = w.start.Add(-HangLook)
@@ -48,14 +48,14 @@ func TestVMWatch(t *testing.T) {
 		return err
 	}
 	began := time.Now()
-	if err := watch(); err != nil || vm.read > 1+int(time.Since(began)/strainLook) {
-		t.Errorf("it answers: %v, and its process was read %d times", err, vm.read)
+	if err := watch(); err != nil || qemu.read > 1+int(time.Since(began)/strainLook) {
+		t.Errorf("it answers: %v, and its process was read %d times", err, qemu.read)
 	}
-	vm.owes = 1
+	qemu.owes = 1
 	if err := watch(); !errors.As(err, new(certain)) || !strings.Contains(err.Error(), "its process is stopped") {
 		t.Errorf("it is silent: %v", err)
 	}
-	vm.owes = 0
+	qemu.owes = 0
 	if err := watch(); err != nil {
 		t.Errorf("it answers again: %v", err)
 	}

@@ -21,9 +21,9 @@ import (
 	"colod/qmp"
 )
 
-// VM is a fake QEMU. It answers as the monitor would and sends its events, but runs no operating
-// system. The methods of platform.VM imitate those of *qmp.VM, and the others let a test steer it.
-type VM struct {
+// QEMU is a fake QEMU. It answers as the monitor would and sends its events, but runs no operating
+// system. The methods of platform.QEMU imitate those of *qmp.QEMU, and the others let a test steer it.
+type QEMU struct {
 	hosts   *Hosts
 	serial  *serial
 	screen  *screen // nil: the VM has no screen
@@ -54,25 +54,25 @@ type VM struct {
 	subs      map[chan qmp.Event]bool
 	died      chan struct{}
 	report    string
-	peer      *VM
-	source    *VM // the QEMU from which this one was copied
+	peer      *QEMU
+	source    *QEMU // the QEMU from which this one was copied
 	primary   bool
 	stream    net.Conn
 	listener  net.Listener
 }
 
 // Lives reports whether the QEMU has not ended.
-func (v *VM) Lives() bool {
+func (v *QEMU) Lives() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.alive
 }
 
-func (v *VM) PID() int      { return os.Getpid() }
-func (v *VM) Accel() string { return v.accel }
+func (v *QEMU) PID() int      { return os.Getpid() }
+func (v *QEMU) Accel() string { return v.accel }
 
 // MachineType returns the machine type. As in a real QEMU, pc is an alias.
-func (v *VM) MachineType(context.Context) (string, error) {
+func (v *QEMU) MachineType(context.Context) (string, error) {
 	if v.machine == "pc" {
 		return "pc-i440fx-7.2", nil
 	}
@@ -80,42 +80,42 @@ func (v *VM) MachineType(context.Context) (string, error) {
 }
 
 // Size returns the VM's memory and its number of processors.
-func (v *VM) Size(context.Context) (memory int64, cpus int, err error) {
+func (v *QEMU) Size(context.Context) (memory int64, cpus int, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.memory, v.cpus, nil
 }
 
 // RAM fails, because a fake has no memory. So nothing is sent ahead of a checkpoint.
-func (v *VM) RAM(context.Context) (*qmp.RAM, error) { return nil, errors.New("a fake has no memory") }
+func (v *QEMU) RAM(context.Context) (*qmp.RAM, error) { return nil, errors.New("a fake has no memory") }
 
 // Plug gives the running VM this number of processors.
-func (v *VM) Plug(cpus int) {
+func (v *QEMU) Plug(cpus int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.cpus = cpus
 }
 
 // Machine returns the machine type that the QEMU was launched with.
-func (v *VM) Machine() string      { return v.machine }
-func (v *VM) Version() qmp.Version { return qmp.Version{Major: 7, Minor: 2} }
+func (v *QEMU) Machine() string      { return v.machine }
+func (v *QEMU) Version() qmp.Version { return qmp.Version{Major: 7, Minor: 2} }
 
 // State returns the saved memory that the QEMU was launched with; "" if the VM has booted.
-func (v *VM) State() string { return v.state }
+func (v *QEMU) State() string { return v.state }
 
 // SaveState writes a word in place of the VM's memory.
-func (v *VM) SaveState(ctx context.Context, to io.Writer, still func(context.Context) error) (time.Duration, error) {
+func (v *QEMU) SaveState(ctx context.Context, to io.Writer, still func(context.Context) error) (time.Duration, error) {
 	_, err := io.WriteString(to, "memory")
 	return 0, errors.Join(err, still(ctx))
 }
 
 // AgentSocket returns the usual path of the guest agent's socket.
-func (v *VM) AgentSocket(context.Context) (string, error) {
+func (v *QEMU) AgentSocket(context.Context) (string, error) {
 	return filepath.Join(v.dir, qmp.FileAgent), nil
 }
 
 // BrokenDevices returns the devices that were passed to Break.
-func (v *VM) BrokenDevices(context.Context) ([]string, error) {
+func (v *QEMU) BrokenDevices(context.Context) ([]string, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.looks++
@@ -123,29 +123,29 @@ func (v *VM) BrokenDevices(context.Context) ([]string, error) {
 }
 
 // Unanswered returns 0, because a fake that hangs fails each command at once.
-func (v *VM) Unanswered() int { return 0 }
+func (v *QEMU) Unanswered() int { return 0 }
 
 // Tend has nothing to do.
-func (v *VM) Tend(context.Context) {}
+func (v *QEMU) Tend(context.Context) {}
 
 // Monitor returns nil, because a fake has no block devices.
-func (v *VM) Monitor() *qmp.Monitor { return nil }
+func (v *QEMU) Monitor() *qmp.Monitor { return nil }
 
 // Stays returns false: the QEMU ends when the VM powers off.
-func (v *VM) Stays() bool { return false }
+func (v *QEMU) Stays() bool { return false }
 
 // Confined returns empty texts.
-func (v *VM) Confined() (how, why string) { return "", "" }
+func (v *QEMU) Confined() (how, why string) { return "", "" }
 
 // OpenConsole has nothing to do: the console takes input from the start.
-func (v *VM) OpenConsole(context.Context) error { return nil }
+func (v *QEMU) OpenConsole(context.Context) error { return nil }
 
 // Picture fails, as it does in QEMU for a VM without a screen.
-func (v *VM) Picture(context.Context, string) error { return errors.New("there is no picture") }
+func (v *QEMU) Picture(context.Context, string) error { return errors.New("there is no picture") }
 
-// Process, Sockets, ForgetTap and Disown let colod give the QEMU up. It keeps running, and AdoptVM
+// Process, Sockets, ForgetTap and Disown let colod give the QEMU up. It keeps running, and AdoptQEMU
 // no longer finds it.
-func (v *VM) Process() qmp.Process {
+func (v *QEMU) Process() qmp.Process {
 	p := qmp.Process{PID: v.PID()}
 	p.Boot, _ = procstat.Boot()
 	if s, err := procstat.Process(p.PID); err == nil {
@@ -154,59 +154,59 @@ func (v *VM) Process() qmp.Process {
 	return p
 }
 
-// Sockets identifies the QEMU for ClaimVM.
-func (v *VM) Sockets() qmp.Foreign {
+// Sockets identifies the QEMU for ClaimQEMU.
+func (v *QEMU) Sockets() qmp.Foreign {
 	return qmp.Foreign{Monitor: fmt.Sprint(v.id), Tap: v.taps[0], MoreTaps: v.taps[1:]}
 }
-func (v *VM) ForgetTap(string) error { return nil }
-func (v *VM) Disown() error {
+func (v *QEMU) ForgetTap(string) error { return nil }
+func (v *QEMU) Disown() error {
 	v.hosts.mu.Lock()
 	defer v.hosts.mu.Unlock()
-	delete(v.hosts.vms, v.dir)
+	delete(v.hosts.qemus, v.dir)
 	return nil
 }
 
 // Looks returns how often BrokenDevices was called.
-func (v *VM) Looks() int {
+func (v *QEMU) Looks() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.looks
 }
 
 // Break has QEMU give up a device.
-func (v *VM) Break(device string) {
+func (v *QEMU) Break(device string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.broken = append(v.broken, device)
 }
 
 // Tunnels reports whether the network card offers the segmentation of tunnels.
-func (v *VM) Tunnels() bool {
+func (v *QEMU) Tunnels() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.tunnels
 }
 
 // Traits returns the traits that the QEMU was launched with.
-func (v *VM) Traits() hardware.Traits { return v.traits }
+func (v *QEMU) Traits() hardware.Traits { return v.traits }
 
 // MarkExpendable sets the result of IsExpendable.
-func (v *VM) MarkExpendable(on bool) error { v.isExpendable.Store(on); return nil }
+func (v *QEMU) MarkExpendable(on bool) error { v.isExpendable.Store(on); return nil }
 
 // IsExpendable reports whether a host without memory would kill this QEMU first.
-func (v *VM) IsExpendable() bool { return v.isExpendable.Load() }
+func (v *QEMU) IsExpendable() bool { return v.isExpendable.Load() }
 
 // SetMaxPause sets the result of MaxPause.
-func (v *VM) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
+func (v *QEMU) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
 
 // MaxPause returns the bound on the pause at the end of a first copy.
-func (v *VM) MaxPause() time.Duration { return time.Duration(v.maxPause.Load()) }
+func (v *QEMU) MaxPause() time.Duration { return time.Duration(v.maxPause.Load()) }
 
 // BeforeLoad returns no preparation, as QEMU does for the machine type pc.
-func (v *VM) BeforeLoad(context.Context) (func(context.Context) error, error) { return nil, nil }
+func (v *QEMU) BeforeLoad(context.Context) (func(context.Context) error, error) { return nil, nil }
 
 // Processor returns the VM's processor; see SetProcessor.
-func (v *VM) Processor(context.Context) (qmp.Processor, error) {
+func (v *QEMU) Processor(context.Context) (qmp.Processor, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.processor, nil
@@ -214,7 +214,7 @@ func (v *VM) Processor(context.Context) (qmp.Processor, error) {
 
 // SetProcessor changes the processor, as if an earlier colod or another program had launched the
 // QEMU. colod asks for it when it finds or launches a QEMU.
-func (v *VM) SetProcessor(p qmp.Processor) {
+func (v *QEMU) SetProcessor(p qmp.Processor) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.processor = p
@@ -222,13 +222,13 @@ func (v *VM) SetProcessor(p qmp.Processor) {
 
 // OfferTunnels changes the result of Tunnels, as if an earlier colod or another program had
 // launched the QEMU.
-func (v *VM) OfferTunnels(on bool) {
+func (v *QEMU) OfferTunnels(on bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.tunnels = on
 }
 
-func (v *VM) Events() (<-chan qmp.Event, func()) {
+func (v *QEMU) Events() (<-chan qmp.Event, func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	ch := make(chan qmp.Event, 1024)
@@ -248,7 +248,7 @@ func (v *VM) Events() (<-chan qmp.Event, func()) {
 }
 
 // emit sends an event and returns its time.
-func (v *VM) emit(name string, data any) time.Time {
+func (v *QEMU) emit(name string, data any) time.Time {
 	b, _ := json.Marshal(data)
 	now := time.Now()
 	v.mu.Lock()
@@ -259,24 +259,24 @@ func (v *VM) emit(name string, data any) time.Time {
 	return now
 }
 
-func (v *VM) Died() <-chan struct{}   { return v.died }
-func (v *VM) Exited() <-chan struct{} { return v.died }
-func (v *VM) DeathReport() string     { return "fake VM ended: " + v.report }
+func (v *QEMU) Died() <-chan struct{}   { return v.died }
+func (v *QEMU) Exited() <-chan struct{} { return v.died }
+func (v *QEMU) DeathReport() string     { return "fake VM ended: " + v.report }
 
 // Hang keeps the QEMU from answering until Wake is called.
-func (v *VM) Hang() { v.setHung(true) }
+func (v *QEMU) Hang() { v.setHung(true) }
 
 // Wake lets the QEMU answer again.
-func (v *VM) Wake() { v.setHung(false) }
+func (v *QEMU) Wake() { v.setHung(false) }
 
-func (v *VM) setHung(hung bool) {
+func (v *QEMU) setHung(hung bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.hung = hung
 }
 
 // Die ends the QEMU. Its peer in COLO sees the stream end.
-func (v *VM) Die(report string) {
+func (v *QEMU) Die(report string) {
 	v.mu.Lock()
 	if !v.alive {
 		v.mu.Unlock()
@@ -297,7 +297,7 @@ func (v *VM) Die(report string) {
 	v.breakStream()
 }
 
-func (v *VM) breakStream() {
+func (v *QEMU) breakStream() {
 	v.mu.Lock()
 	s, l, peer := v.stream, v.listener, v.peer
 	v.stream, v.listener, v.peer = nil, nil, nil
@@ -318,7 +318,7 @@ func (v *VM) breakStream() {
 	}
 }
 
-func (v *VM) PrepareSecondary(_ context.Context, sock string) error {
+func (v *QEMU) PrepareSecondary(_ context.Context, sock string) error {
 	l, err := net.Listen("unix", sock)
 	if err != nil {
 		return err
@@ -351,16 +351,16 @@ func (v *VM) PrepareSecondary(_ context.Context, sock string) error {
 }
 
 // Continues reports whether v is first, or descends from it by copies and without a boot.
-func (v *VM) Continues(first *VM) bool {
+func (v *QEMU) Continues(first *QEMU) bool {
 	v.mu.Lock()
 	source := v.source
 	v.mu.Unlock()
 	return v == first || source != nil && source.Continues(first)
 }
 
-func (v *VM) MakeCopyable(context.Context, func()) error { return nil }
+func (v *QEMU) MakeCopyable(context.Context, func()) error { return nil }
 
-func (v *VM) StartColo(ctx context.Context, sock string) (time.Time, error) {
+func (v *QEMU) StartColo(ctx context.Context, sock string) (time.Time, error) {
 	c, err := net.Dial("unix", sock)
 	if err != nil {
 		return time.Time{}, err
@@ -373,7 +373,7 @@ func (v *VM) StartColo(ctx context.Context, sock string) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("migration failed: %w", err)
 	}
 	v.hosts.mu.Lock()
-	var s *VM
+	var s *QEMU
 	for _, x := range v.hosts.all {
 		x.mu.Lock()
 		if x.peer == v && x.alive {
@@ -393,14 +393,14 @@ func (v *VM) StartColo(ctx context.Context, sock string) (time.Time, error) {
 	return v.emit(qmp.EventResume, nil), nil
 }
 
-func (v *VM) FirstCopy() *qmp.FirstCopy       { return nil }
-func (v *VM) FireCheckpoint(func(error)) bool { return false }
-func (v *VM) PrimeCheckpoint()                {}
-func (v *VM) QueryColo(context.Context) (qmp.ColoStatus, error) {
+func (v *QEMU) FirstCopy() *qmp.FirstCopy       { return nil }
+func (v *QEMU) FireCheckpoint(func(error)) bool { return false }
+func (v *QEMU) PrimeCheckpoint()                {}
+func (v *QEMU) QueryColo(context.Context) (qmp.ColoStatus, error) {
 	return qmp.ColoStatus{Mode: "none"}, nil
 }
 
-func (v *VM) TriggerCheckpoint(context.Context) error {
+func (v *QEMU) TriggerCheckpoint(context.Context) error {
 	v.mu.Lock()
 	s, hung := v.peer, v.hung
 	v.mu.Unlock()
@@ -421,7 +421,7 @@ func (v *VM) TriggerCheckpoint(context.Context) error {
 	return nil
 }
 
-func (v *VM) LostHeartbeat(context.Context) (time.Time, error) {
+func (v *QEMU) LostHeartbeat(context.Context) (time.Time, error) {
 	v.mu.Lock()
 	alive, hung := v.alive, v.hung
 	v.mu.Unlock()
@@ -432,9 +432,9 @@ func (v *VM) LostHeartbeat(context.Context) (time.Time, error) {
 	return time.Now(), nil
 }
 
-func (v *VM) ForgetColo(context.Context) error { return nil }
+func (v *QEMU) ForgetColo(context.Context) error { return nil }
 
-func (v *VM) QueryStatus(context.Context) (qmp.Status, error) {
+func (v *QEMU) QueryStatus(context.Context) (qmp.Status, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.hung || !v.alive {
@@ -450,7 +450,7 @@ func (v *VM) QueryStatus(context.Context) (qmp.Status, error) {
 }
 
 // Halt pauses the VM as QEMU does on its own, in one of its run states.
-func (v *VM) Halt(state string) {
+func (v *QEMU) Halt(state string) {
 	v.mu.Lock()
 	v.halted = state
 	v.mu.Unlock()
@@ -458,9 +458,9 @@ func (v *VM) Halt(state string) {
 }
 
 // Crash sends QEMU's report that the VM's operating system has crashed.
-func (v *VM) Crash() { v.emit(qmp.EventPanicked, map[string]any{"action": "run"}) }
+func (v *QEMU) Crash() { v.emit(qmp.EventPanicked, map[string]any{"action": "run"}) }
 
-func (v *VM) SystemPowerdown(context.Context) error {
+func (v *QEMU) SystemPowerdown(context.Context) error {
 	v.presses.Add(1)
 	if !v.locked.Load() {
 		v.PowerOff()
@@ -469,24 +469,24 @@ func (v *VM) SystemPowerdown(context.Context) error {
 }
 
 // Presses is how often the power button was pressed.
-func (v *VM) Presses() int { return int(v.presses.Load()) }
+func (v *QEMU) Presses() int { return int(v.presses.Load()) }
 
 // Lock makes the VM ignore its power button, as Windows does while nobody is logged in.
-func (v *VM) Lock() { v.locked.Store(true) }
+func (v *QEMU) Lock() { v.locked.Store(true) }
 
 // PowerOff imitates a VM that powers itself off.
-func (v *VM) PowerOff() {
+func (v *QEMU) PowerOff() {
 	v.emit(qmp.EventShutdown, map[string]any{"guest": true, "reason": "guest-shutdown"})
 	v.Die("exit status 0")
 }
 
-func (v *VM) SystemReset(context.Context) error {
+func (v *QEMU) SystemReset(context.Context) error {
 	v.emit(qmp.EventReset, map[string]any{"guest": false, "reason": "host-qmp-system-reset"})
 	return nil
 }
 
 // Stop and Cont pause and resume the VM as an operator would, through colod or without it.
-func (v *VM) Stop(context.Context) error {
+func (v *QEMU) Stop(context.Context) error {
 	v.mu.Lock()
 	v.paused = true
 	v.mu.Unlock()
@@ -494,7 +494,7 @@ func (v *VM) Stop(context.Context) error {
 	return nil
 }
 
-func (v *VM) Cont(context.Context) error {
+func (v *QEMU) Cont(context.Context) error {
 	v.mu.Lock()
 	v.paused, v.halted = false, ""
 	v.mu.Unlock()
@@ -502,9 +502,9 @@ func (v *VM) Cont(context.Context) error {
 	return nil
 }
 
-func (v *VM) TapFD(string) (*os.File, error) { return os.Open(os.DevNull) }
-func (v *VM) Kill(context.Context) error     { v.Die("signal: killed"); return nil }
-func (v *VM) Remove() error                  { return nil }
-func (v *VM) Close() error                   { return nil }
+func (v *QEMU) TapFD(string) (*os.File, error) { return os.Open(os.DevNull) }
+func (v *QEMU) Kill(context.Context) error     { v.Die("signal: killed"); return nil }
+func (v *QEMU) Remove() error                  { return nil }
+func (v *QEMU) Close() error                   { return nil }
 
-var _ platform.VM = (*VM)(nil)
+var _ platform.QEMU = (*QEMU)(nil)

@@ -33,9 +33,9 @@ func (a Accel) String() string {
 	return fmt.Sprintf("Accel(%d)", uint8(a))
 }
 
-// VMConfig describes the QEMU of one copy of a VM. Except for RunDir and Tap, both copies must have
+// QEMUConfig describes the QEMU of one copy of a VM. Except for RunDir and Tap, both copies must have
 // the same values, or the state of one does not fit the other.
-type VMConfig struct {
+type QEMUConfig struct {
 	Name    string // the VM's name: letters, digits, "-", "_", "."; shown in the process list
 	Binary  string // QEMU; default qemu-system-x86_64, looked up in PATH
 	Accel   Accel
@@ -72,7 +72,7 @@ type VMConfig struct {
 	// library's.
 	Allocator string
 
-	Loads bool // QEMU waits for the VM's saved state, see [VM.LoadState]
+	Loads bool // QEMU waits for the VM's saved state, see [QEMU.LoadState]
 
 	// Reach is what QEMU may use although nothing in its command line says so: paths,
 	// [ReachNetwork], or [ReachEverything].
@@ -93,7 +93,7 @@ type VMConfig struct {
 	key string // in the names of the sockets, see socketName
 }
 
-// NIC is a network card of a VM; see Tap, MAC and NICPlace of [VMConfig]. Model is "e1000e" for a
+// NIC is a network card of a VM; see Tap, MAC and NICPlace of [QEMUConfig]. Model is "e1000e" for a
 // VM without drivers of virtio.
 type NIC struct{ Tap, MAC, Place, Model string }
 
@@ -113,9 +113,9 @@ const (
 	FileScreen     = "vnc.sock"    // VM's screen and keyboard, in VNC's protocol (RFC 6143)
 )
 
-// VM is a running QEMU. All methods are safe for use by many goroutines.
-type VM struct {
-	cfg  VMConfig // only Name and RunDir are set for a QEMU that colod did not start
+// QEMU is a running QEMU. All methods are safe for use by many goroutines.
+type QEMU struct {
+	cfg  QEMUConfig // only Name and RunDir are set for a QEMU that colod did not start
 	reg  registry
 	proc *process
 	mon  *Monitor
@@ -133,30 +133,30 @@ type VM struct {
 }
 
 // Name is the VM's name.
-func (v *VM) Name() string { return v.reg.Name }
+func (v *QEMU) Name() string { return v.reg.Name }
 
 // PID of the QEMU process.
-func (v *VM) PID() int { return v.proc.pid }
+func (v *QEMU) PID() int { return v.proc.pid }
 
 // RunDir is QEMU's run directory; empty for a QEMU adopted by its socket alone.
-func (v *VM) RunDir() string { return v.cfg.RunDir }
+func (v *QEMU) RunDir() string { return v.cfg.RunDir }
 
-// Monitor is the main monitor connection. It does not change during the life of a [VM], and is made
+// Monitor is the main monitor connection. It does not change during the life of a [QEMU], and is made
 // again when it is lost.
-func (v *VM) Monitor() *Monitor { return v.mon }
+func (v *QEMU) Monitor() *Monitor { return v.mon }
 
 // Version of QEMU.
-func (v *VM) Version() Version { return v.mon.Version() }
+func (v *QEMU) Version() Version { return v.mon.Version() }
 
 // Accel is "kvm" or "tcg"; empty for a QEMU that colod did not start.
-func (v *VM) Accel() string { return v.reg.Accel }
+func (v *QEMU) Accel() string { return v.reg.Accel }
 
 // Traits are the hardware traits that every copy of the VM must have.
-func (v *VM) Traits() hardware.Traits { return hardware.ReadTraits(v.reg.Args) }
+func (v *QEMU) Traits() hardware.Traits { return hardware.ReadTraits(v.reg.Args) }
 
 // Stays reports whether QEMU stays, paused, after its VM has switched itself off, as libvirt wants
 // it: the VM may be reset then.
-func (v *VM) Stays() bool {
+func (v *QEMU) Stays() bool {
 	for i, a := range v.reg.Args {
 		name, ok := strings.CutPrefix(a, "-")
 		name = strings.TrimPrefix(name, "-") // QEMU takes two as well
@@ -168,18 +168,18 @@ func (v *VM) Stays() bool {
 }
 
 // Subscribe is short for Monitor().Subscribe.
-func (v *VM) Subscribe(n int) *Subscription { return v.mon.Subscribe(n) }
+func (v *QEMU) Subscribe(n int) *Subscription { return v.mon.Subscribe(n) }
 
 // Died is closed as soon as QEMU is known to be lost: its process has ended or is being ended. It
-// may need a moment more to be gone: see [VM.Exited]. The end of the monitor's connection says
+// may need a moment more to be gone: see [QEMU.Exited]. The end of the monitor's connection says
 // nothing of that.
-func (v *VM) Died() <-chan struct{} { return v.proc.died }
+func (v *QEMU) Died() <-chan struct{} { return v.proc.died }
 
 // Exited is closed when the process is gone and its memory with it.
-func (v *VM) Exited() <-chan struct{} { return v.proc.exited }
+func (v *QEMU) Exited() <-chan struct{} { return v.proc.exited }
 
 // DeathReport says how the process ended, with the last lines of QEMU's messages: for an operator.
-func (v *VM) DeathReport() string {
+func (v *QEMU) DeathReport() string {
 	s := v.proc.status()
 	if t := v.LogTail(); t != "" {
 		s += "; QEMU reported: " + t
@@ -188,11 +188,11 @@ func (v *VM) DeathReport() string {
 }
 
 // LogTail returns the last lines (1 KiB at most) that QEMU wrote, joined by "; ".
-func (v *VM) LogTail() string { return logTail(v.reg.Log) }
+func (v *QEMU) LogTail() string { return logTail(v.reg.Log) }
 
 // Kill ends the process at once (SIGKILL) and returns when it is gone. Killing a dead QEMU is no
 // error.
-func (v *VM) Kill(ctx context.Context) error {
+func (v *QEMU) Kill(ctx context.Context) error {
 	if err := v.proc.kill(); err != nil {
 		return fmt.Errorf("kill QEMU of %s (pid %d): %w", v.reg.Name, v.proc.pid, err)
 	}
@@ -206,7 +206,7 @@ func (v *VM) Kill(ctx context.Context) error {
 
 // Close lets go of QEMU without touching it: connections and handles only. QEMU keeps running and
 // can be adopted again.
-func (v *VM) Close() error {
+func (v *QEMU) Close() error {
 	if v.unguard != nil {
 		v.unguard()
 	}
@@ -214,7 +214,7 @@ func (v *VM) Close() error {
 	return v.closeMonitors()
 }
 
-func (v *VM) closeMonitors() error {
+func (v *QEMU) closeMonitors() error {
 	v.oobMu.Lock()
 	defer v.oobMu.Unlock()
 	var errs []error
@@ -227,11 +227,11 @@ func (v *VM) closeMonitors() error {
 }
 
 // Remove deletes a dead QEMU's sockets and registry from its run directory; logs stay.
-func (v *VM) Remove() error {
+func (v *QEMU) Remove() error {
 	select {
 	case <-v.proc.exited:
 	default:
-		return fmt.Errorf("remove run directory of VM %s: %w as pid %d", v.reg.Name, ErrVMRunning, v.proc.pid)
+		return fmt.Errorf("remove run directory of VM %s: %w as pid %d", v.reg.Name, ErrQEMURunning, v.proc.pid)
 	}
 	if v.cfg.RunDir == "" {
 		return nil // not ours
@@ -241,4 +241,4 @@ func (v *VM) Remove() error {
 
 // TapFD returns a duplicate of QEMU's own descriptor of the tap interface (pidfd_getfd), for
 // instance to empty its queue. The caller closes it. Needs the rights of ptrace.
-func (v *VM) TapFD(tap string) (*os.File, error) { return v.proc.tapFD(tap) }
+func (v *QEMU) TapFD(tap string) (*os.File, error) { return v.proc.tapFD(tap) }

@@ -22,8 +22,8 @@ import (
 
 // qemuWatch checks whether one QEMU hangs.
 type qemuWatch struct {
-	vm    platform.Monitored               // the QEMU process and its monitor
-	waits func() (state bool, disk Awaits) // see WatchVM
+	qemu  platform.Monitored               // the QEMU process and its monitor
+	waits func() (state bool, disk Awaits) // see WatchQEMU
 
 	start time.Time  // the origin of the judge's time
 	judge HangJudge  // decides from the results of the checks
@@ -37,17 +37,17 @@ type qemuWatch struct {
 	fail    func(error)               // fails the part partPace, which shows the verdict
 }
 
-// WatchVM checks whether a QEMU hangs or is held back, until the returned function is called. waits
+// WatchQEMU checks whether a QEMU hangs or is held back, until the returned function is called. waits
 // reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it depends
 // on the other host. hung receives the reason for a hang. PairOptions.HeldBack receives the verdict
 // on a slow part.
-func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
+func (p *Pair) WatchQEMU(qemu platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
 	if p.by == nil {
 		return func() {}
 	}
 	// Slowness has a part of its own, so that nothing reports it as a hang of this host's QEMU.
 	paceName := PairPart(p.Pair, partPace)
-	w := &qemuWatch{vm: vm, waits: waits, checkStall: p.CheckStall, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
+	w := &qemuWatch{qemu: qemu, waits: waits, checkStall: p.CheckStall, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
 	endPace := p.by.Add(Part{
 		Name: paceName, Every: 2 * time.Second, Limit: time.Second, Check: w.checkPace, Again: 500 * time.Millisecond,
 		onFailure: func(err error) {
@@ -56,11 +56,11 @@ func (p *Pair) WatchVM(vm platform.Monitored, waits func() (state bool, disk Awa
 			}
 		},
 	})
-	endVM := p.by.Add(Part{
+	endQEMU := p.by.Add(Part{
 		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkQEMU, Again: 2 * time.Second,
 		Tell: func(reason string) { hung("the VM does not answer: " + reason) },
 	})
-	return func() { endVM(); endPace() }
+	return func() { endQEMU(); endPace() }
 }
 
 // paceError means that a part holds the VM back. The status and the log get the whole text. The
@@ -96,11 +96,11 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 	// does not know, and only the state of this QEMU's threads can tell.
 	isTurnUnknown := awaits.Session.Turn == lag.EitherTurn
 	if isTurnUnknown {
-		v, _ = ReadProcess(w.vm.PID())
+		v, _ = ReadProcess(w.qemu.PID())
 	}
 	var used usage
 	if time.Since(w.meter.at) >= strainLook {
-		used = w.meter.readProcess(w.vm.PID())
+		used = w.meter.readProcess(w.qemu.PID())
 		if w.checkStall != nil {
 			w.stall = w.checkStall(used.blocked)
 		}
@@ -110,14 +110,14 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 		w.tendThreads(ctx)
 	} else if !isTurnUnknown {
 		var alive bool
-		if v, alive = ReadProcess(w.vm.PID()); !alive {
+		if v, alive = ReadProcess(w.qemu.PID()); !alive {
 			return nil // the end of the process is reported elsewhere
 		}
 	}
 	// The disks are measured together with the processor time, but only if the monitor responds and
 	// the session has carried a write or a flush.
 	if used.span != 0 && isAnswered && awaits.Backlog.Answers > 0 {
-		used.disk = w.meter.readDisks(ctx, w.vm)
+		used.disk = w.meter.readDisks(ctx, w.qemu)
 	}
 	// In the run state finish-migrate, QEMU has sent all of its first copy, and is paused until the
 	// secondary has opened its disks.
@@ -147,7 +147,7 @@ func (w *qemuWatch) checkQEMU(ctx context.Context) error {
 // pingMonitor reports whether the monitor responds. It sends no command while one is unanswered, so
 // that commands do not pile up. A late reply counts as a response, without a run state.
 func (w *qemuWatch) pingMonitor(ctx context.Context) (state string, isAnswered bool) {
-	if w.vm.Unanswered() > 0 {
+	if w.qemu.Unanswered() > 0 {
 		w.due = true
 		return "", false
 	}
@@ -157,7 +157,7 @@ func (w *qemuWatch) pingMonitor(ctx context.Context) (state string, isAnswered b
 	}
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
-	st, err := w.vm.QueryStatus(ctx)
+	st, err := w.qemu.QueryStatus(ctx)
 	return st.Status, err == nil
 }
 
@@ -165,5 +165,5 @@ func (w *qemuWatch) pingMonitor(ctx context.Context) (state string, isAnswered b
 func (w *qemuWatch) tendThreads(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, platform.AskTimeout)
 	defer cancel()
-	w.vm.Tend(ctx)
+	w.qemu.Tend(ctx)
 }

@@ -12,14 +12,14 @@ import (
 	"colod/qmp"
 )
 
-// answeringVM has a monitor that always answers.
-type answeringVM struct{}
+// answeringQEMU has a monitor that always answers.
+type answeringQEMU struct{}
 
-func (answeringVM) Monitor() *qmp.Monitor                                  { return nil }
-func (answeringVM) PID() int                                               { return 0 }
-func (answeringVM) Unanswered() int                                        { return 0 }
-func (answeringVM) Tend(context.Context)                                   {}
-func (answeringVM) QueryStatus(context.Context) (st qmp.Status, err error) { return st, nil }
+func (answeringQEMU) Monitor() *qmp.Monitor                                  { return nil }
+func (answeringQEMU) PID() int                                               { return 0 }
+func (answeringQEMU) Unanswered() int                                        { return 0 }
+func (answeringQEMU) Tend(context.Context)                                   {}
+func (answeringQEMU) QueryStatus(context.Context) (st qmp.Status, err error) { return st, nil }
 
 // TestPeerDiskHangs: the pair machine gets the bare reason and learns that the disk is to blame.
 // The status names the disk.
@@ -36,7 +36,7 @@ func TestPeerDiskHangs(t *testing.T) {
 			got <- v.Reason
 		}
 		hung := func(reason string) { t.Errorf("the VM is blamed: %s", reason) }
-		defer s.OfPair(PairOptions{Pair: "g", HeldBack: heldBack}).WatchVM(answeringVM{}, waits, hung)()
+		defer s.OfPair(PairOptions{Pair: "g", HeldBack: heldBack}).WatchQEMU(answeringQEMU{}, waits, hung)()
 		select {
 		case reason := <-got:
 			if s.Sample().Failures["vm"] > 0 {
@@ -58,7 +58,7 @@ func TestOwnDiskHangs(t *testing.T) {
 		defer s.Close()
 		got := make(chan string, 1)
 		p := s.OfPair(PairOptions{Pair: "g", CheckStall: func(time.Duration) string { return "its disk hangs" }})
-		defer p.WatchVM(answeringVM{}, func() (bool, Awaits) { return false, Awaits{} }, func(reason string) { got <- reason })()
+		defer p.WatchQEMU(answeringQEMU{}, func() (bool, Awaits) { return false, Awaits{} }, func(reason string) { got <- reason })()
 		select {
 		case reason := <-got:
 			if reason != "the VM does not answer: its disk hangs" {
