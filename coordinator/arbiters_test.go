@@ -22,8 +22,8 @@ func TestTwoArbiters(t *testing.T) {
 	t.Parallel()
 	for name, stale := range map[string]witness.Record{
 		"no record":           {},
-		"an earlier speaker":  {Pair: "g", Generation: 1, Speaker: "b", Reason: "earlier"},
-		"the present speaker": {Pair: "g", Generation: 1, Speaker: "a", Reason: "earlier"},
+		"an earlier speaker":  {Pair: "g", Generation: 1, Primary: "b", Reason: "earlier"},
+		"the present speaker": {Pair: "g", Generation: 1, Primary: "a", Reason: "earlier"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestPair(t)
@@ -40,7 +40,7 @@ func TestTwoArbiters(t *testing.T) {
 			p.ArbiterYAML = fmt.Sprintf("{file: {path: %q}}", wrong)
 			b := p.start("b")
 			const why = "uses a different witness than"
-			if stale.Speaker == "b" {
+			if stale.Primary == "b" {
 				p.await("b", "a start that is held", func(s api.PairStatus) bool {
 					return s.VM == nil && s.State == "idle" && strings.Contains(s.Reason, why)
 				})

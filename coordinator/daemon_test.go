@@ -223,9 +223,9 @@ func (p *testPair) awaitState(name, state, role string) api.PairStatus {
 	return p.await(name, state+" as "+role, func(s api.PairStatus) bool { return s.State == state && s.Role == role })
 }
 
-func (p *testPair) protected(speaker, secondary string) {
+func (p *testPair) protected(primary, secondary string) {
 	p.T.Helper()
-	p.awaitState(speaker, "protected", "speaker")
+	p.awaitState(primary, "protected", "speaker")
 	p.awaitState(secondary, "protected", "secondary")
 }
 

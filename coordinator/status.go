@@ -72,7 +72,7 @@ func (d *Daemon) statusOf(drv *driver.Driver) (api.PairStatus, bool) {
 		st.TimeLostMS = lost.Milliseconds()
 	}
 	st.Pending, st.Undone = d.roster.ListPending(st.Pair), d.roster.DescribeUndone(st.Pair)
-	st.EndsWithHost = st.Role == pair.Speaker.String() && !st.Protected()
+	st.EndsWithHost = st.Role == pair.Primary.String() && !st.Protected()
 	for i := range st.Peers {
 		p := &st.Peers[i]
 		if link, ok := d.peers.DescribeLink(p.Node); ok {
@@ -114,7 +114,7 @@ func (d *Daemon) describePaths(name string) []api.PeerPath {
 // fault of a QEMU that has ended.
 func pausedByDisk(st *api.PairStatus) string {
 	// Fault.Stopped is set if the fault of a disk has paused the VM.
-	if d := st.Disks; d != nil && d.Fault != nil && d.Fault.Stopped != "" && st.VM != nil && st.Role == pair.Speaker.String() {
+	if d := st.Disks; d != nil && d.Fault != nil && d.Fault.Stopped != "" && st.VM != nil && st.Role == pair.Primary.String() {
 		return d.Fault.Text + "; " + d.Fault.Stopped
 	}
 	return ""

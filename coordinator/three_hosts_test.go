@@ -61,7 +61,7 @@ func TestThreeNodes(t *testing.T) {
 	p.awaitState("a", "standby", "none")
 	cl, err := p.nodes["a"].client.Cluster(t.Context())
 	must.OK(t, err)
-	if cl.Source != "links" || len(cl.Nodes) != 3 || len(cl.Pairs) != 1 || cl.Pairs[0].Record.Speaker != third {
+	if cl.Source != "links" || len(cl.Nodes) != 3 || len(cl.Pairs) != 1 || cl.Pairs[0].Record.Primary != third {
 		t.Errorf("cluster: %+v", cl)
 	}
 }
@@ -121,7 +121,7 @@ func TestSpare(t *testing.T) {
 	p.awaitState("b", "protected", "secondary")
 	cl, err := p.nodes["b"].client.Cluster(t.Context())
 	must.OK(t, err)
-	if cl.Source != "registry" || len(cl.Nodes) != 3 || len(cl.Pairs) != 1 || cl.Pairs[0].Record.Speaker != "c" {
+	if cl.Source != "registry" || len(cl.Nodes) != 3 || len(cl.Pairs) != 1 || cl.Pairs[0].Record.Primary != "c" {
 		t.Errorf("cluster: %+v", cl)
 	}
 	for _, n := range cl.Nodes {

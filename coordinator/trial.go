@@ -66,7 +66,7 @@ func (d *Daemon) newTrial() *trial.Node {
 		},
 		QEMU: func(name string) (*platform.Running, bool) {
 			if drv := d.roster.Driver(name); drv != nil {
-				return drv.QEMU(), drv.Role() == pair.Speaker
+				return drv.QEMU(), drv.Role() == pair.Primary
 			}
 			return nil, false
 		},

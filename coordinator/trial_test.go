@@ -165,7 +165,7 @@ func TestTrialRefused(t *testing.T) {
 	if _, err := a.client.BeginTrial(ctx, req, strings.NewReader("kernel"), strings.NewReader("initrd")); err == nil || !strings.Contains(err.Error(), "6 of 60 bytes") {
 		t.Errorf("a file that is cut short: %v", err)
 	}
-	if d := a.node.roster.Driver("g"); d.Role() != pair.Speaker {
+	if d := a.node.roster.Driver("g"); d.Role() != pair.Primary {
 		t.Error("the guest has moved")
 	}
 	if err := a.client.KillTrial(ctx); err == nil || errors.Is(err, api.ErrUnreachable) {

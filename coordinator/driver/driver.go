@@ -469,7 +469,7 @@ func (d *Driver) act(a pair.Action) {
 // parts. The changes into and out of a checkpoint are routine, and are logged only for debugging.
 func (d *Driver) moved(a pair.Moved) {
 	d.Reports.Generation.Store(d.loop.machine.Record().Generation)
-	if isPrimary := a.Role == pair.Speaker; d.speaking.Swap(isPrimary) != isPrimary {
+	if isPrimary := a.Role == pair.Primary; d.speaking.Swap(isPrimary) != isPrimary {
 		d.clock.Wake()
 	}
 	now := time.Now()
@@ -511,7 +511,7 @@ func (d *Driver) moved(a pair.Moved) {
 func (d *Driver) send(a pair.Send) {
 	msg := a.Msg
 	h := d.qemu.Load()
-	if st, ok := msg.(pair.Status); ok && h != nil && st.Role == pair.Speaker {
+	if st, ok := msg.(pair.Status); ok && h != nil && st.Role == pair.Primary {
 		st.Memory, st.SMP = h.size().Memory, h.size().SMP
 		msg = st
 	}

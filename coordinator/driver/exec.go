@@ -22,7 +22,7 @@ var errPrimaryLeft = errors.New("the VM has been shut down, or has left this hos
 func (d *Driver) StartCommand(ctx context.Context, argv []string, stdin []byte) (pid int, wait func() (*agent.Result, error), err error) {
 	a := d.Agent()
 	switch state, role, why := d.where(); {
-	case role != pair.Speaker || d.QEMU() == nil:
+	case role != pair.Primary || d.QEMU() == nil:
 		return 0, nil, errors.New(state.Describe(why))
 	case a == nil:
 		return 0, nil, fmt.Errorf("colod has no port for the VM's guest agent; colod set %s agent=true --restart adds one", d.Name())

@@ -18,7 +18,7 @@ func TestArbiterRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.arbiter = file
-	old := witness.Record{Pair: "g", Generation: 1, Speaker: "b", Standby: "a"}
+	old := witness.Record{Pair: "g", Generation: 1, Primary: "b", Standby: "a"}
 	if _, err := file.Swap(t.Context(), witness.Record{}, old); err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestArbiterRestored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := file.Swap(t.Context(), old, witness.Record{Pair: "g", Generation: 2, Speaker: "a"}); err != nil {
+	if _, err := file.Swap(t.Context(), old, witness.Record{Pair: "g", Generation: 2, Primary: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a := p.start("a")
@@ -41,7 +41,7 @@ func TestArbiterRestored(t *testing.T) {
 	if p.Hosts.QEMU(a.dir) != qemu {
 		t.Error("the guest was started again")
 	}
-	if r := a.LastRecord(); r.Speaker != "a" || r.Generation <= newest.Generation {
+	if r := a.LastRecord(); r.Primary != "a" || r.Generation <= newest.Generation {
 		t.Errorf("the record was %v before the restore, and is %v", newest, r)
 	}
 }

@@ -174,5 +174,5 @@ func (d *Driver) Needless() bool {
 // ownership record exists and does not name it.
 func (v *view) hasNoPart(self string) bool {
 	return (v.state == pair.Standby || v.state == pair.Stopped) && !v.hasQEMU && v.record.Exists() &&
-		v.record.Speaker != self && v.record.Standby != self
+		v.record.Primary != self && v.record.Standby != self
 }

@@ -40,11 +40,11 @@ func (h *notingHost) restart() pair.Start {
 }
 
 func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
-	h, alone := newNotingHost(t), witness.Record{Pair: "g", Generation: 5, Speaker: "a"}
+	h, alone := newNotingHost(t), witness.Record{Pair: "g", Generation: 5, Primary: "a"}
 	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Arbiter: "x"}) {
 		t.Errorf("the next colod knows %+v", h.restart().Last)
 	}
-	kept := h.Named(alone, witness.Record{Speaker: "a", Standby: "b"})
+	kept := h.Named(alone, witness.Record{Primary: "a", Standby: "b"})
 	select {
 	case <-kept:
 		t.Fatal("the swap may begin before the note is on the disk")

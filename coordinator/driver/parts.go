@@ -45,7 +45,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 		return nil
 	}
 	d.Console = console.New(console.Options{
-		Pair: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, QEMU: attachable, Primary: func() bool { return d.Role() == pair.Speaker },
+		Pair: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, QEMU: attachable, Primary: func() bool { return d.Role() == pair.Primary },
 		Input: func() { d.post(pair.Diverged{Reason: "console input"}) },
 	})
 	d.supervisor = o.Supervision

@@ -40,7 +40,7 @@ func (d *Driver) Rest(withGuest bool) {
 		grace := d.Config().VM.Grace.D()
 		ctx, cancel := context.WithTimeout(context.Background(), grace+restTimeout/3)
 		err := d.askIf(ctx, pair.Ask{Op: pair.OpStop, Grace: grace, Orderly: true}, func() error {
-			if d.loop.machine.Role() != pair.Speaker {
+			if d.loop.machine.Role() != pair.Primary {
 				return errPrimaryElsewhere
 			}
 			return nil
@@ -108,7 +108,7 @@ func (d *Driver) checkSettled(alive bool) error {
 		if d.doubtsPartner() {
 			primary = nil
 		}
-		settled = m.Role() == pair.Speaker || primary != nil && primary.Role == pair.Speaker && primary.HasQEMU
+		settled = m.Role() == pair.Primary || primary != nil && primary.Role == pair.Primary && primary.HasQEMU
 		if !settled {
 			return fmt.Errorf("%w: QEMU on this host may be the VM's last copy; see colod status", ErrUnsettled)
 		}

@@ -40,7 +40,7 @@ func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := witness.Record{Pair: "g", Generation: rec.Generation + 1, Speaker: "b"}
+	next := witness.Record{Pair: "g", Generation: rec.Generation + 1, Primary: "b"}
 	if _, err := p.arbiter.Swap(ctx, rec, next); err != nil {
 		t.Fatal(err)
 	}

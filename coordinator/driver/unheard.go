@@ -12,17 +12,17 @@ import (
 func (v *view) explainLostPrimary() string {
 	rec := &v.record
 	// In the state Standby, this host has no copy.
-	if v.state != pair.Standby || !rec.Exists() || rec.Ended || !v.down(rec.Speaker) {
+	if v.state != pair.Standby || !rec.Exists() || rec.Ended || !v.down(rec.Primary) {
 		return ""
 	}
 	const cure = "if clients get no answer, start"
 	switch {
 	case rec.Standby == "":
-		return fmt.Sprintf("host %s runs the VM and does not answer this host, which has no copy: %s that host", rec.Speaker, cure)
+		return fmt.Sprintf("host %s runs the VM and does not answer this host, which has no copy: %s that host", rec.Primary, cure)
 	case v.down(rec.Standby):
-		return fmt.Sprintf("host %s runs the VM and host %s has the copy, and neither answers this host: %s one of these hosts", rec.Speaker, rec.Standby, cure)
+		return fmt.Sprintf("host %s runs the VM and host %s has the copy, and neither answers this host: %s one of these hosts", rec.Primary, rec.Standby, cure)
 	}
-	return fmt.Sprintf("host %s runs the VM and does not answer this host; host %s has the copy", rec.Speaker, rec.Standby)
+	return fmt.Sprintf("host %s runs the VM and does not answer this host; host %s has the copy", rec.Primary, rec.Standby)
 }
 
 // down reports whether a host is one of the VM's other hosts, and is not connected.

@@ -130,7 +130,7 @@ func (d *Driver) look() view {
 	}
 	// If the pair machine misses the primary, its own reason stays, because it says how to start
 	// the VM here.
-	if why := v.explainLostPrimary(); why != "" && !m.MissesSpeaker() {
+	if why := v.explainLostPrimary(); why != "" && !m.MissesPrimary() {
 		v.reason, v.cause = why, pair.CauseOther
 	}
 	if d.history.IsReplaced() && !v.hasQEMU {
@@ -144,7 +144,7 @@ func (d *Driver) look() view {
 // ownership record may be read only later.
 func findKill(m *pair.Machine) string {
 	record := m.Record()
-	primary := m.PeerStatus(record.Speaker)
+	primary := m.PeerStatus(record.Primary)
 	switch {
 	case record.Ended:
 		return pair.FindKill(record.Reason)
@@ -184,7 +184,7 @@ func (d *Driver) FindWork() (changes, copies bool) {
 // host, or if the host has a copy of the VM or is getting one.
 func (d *Driver) HasPart(node string) bool {
 	v, _ := d.views.pair.ask()
-	return node == v.record.Speaker || node == v.record.Standby || node == v.peer.Node ||
+	return node == v.record.Primary || node == v.record.Standby || node == v.peer.Node ||
 		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == node })
 }
 
@@ -230,7 +230,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st := api.PairStatus{
 		Pair: d.cfg.Name, Node: d.node, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
 		State: v.state.String(), Role: v.role.String(), Reason: v.reason, Since: api.Moment(v.since), Paused: v.paused, Halted: v.halted, Screen: d.cfg.VM.Screen,
-		Generation: v.record.Generation, Speaker: v.record.Speaker, Standby: v.record.Standby, Unreachable: d.clients.Problem(),
+		Generation: v.record.Generation, Speaker: v.record.Primary, Standby: v.record.Standby, Unreachable: d.clients.Problem(),
 		GraceMS: d.Config().VM.Grace.D().Milliseconds(), Killed: v.killed, Cause: string(v.cause),
 	}
 	if v.record.Ended {
@@ -268,7 +268,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	case pair.IsReleased(r):
 		st.Ended = verdict.Released
 	default:
-		st.Ended, st.StoppedOn = verdict.Stopped, r.Speaker
+		st.Ended, st.StoppedOn = verdict.Stopped, r.Primary
 	}
 	// The VM is off for a restart and is to run again, or that is not known yet.
 	if p := progress; p.Phase == restart.Off || p.Phase == restart.Due || p.Phase == restart.Unknown {
@@ -281,7 +281,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	}
 	d.stats.Fill(&st)
 	st.Checkpoints.MaxPauseMS = tally.MS(d.Config().Checkpoint.MaxPause.D())
-	if v.role == pair.Speaker && (v.state == pair.Protected || v.state == pair.Checkpointing) {
+	if v.role == pair.Primary && (v.state == pair.Protected || v.state == pair.Checkpointing) {
 		records, _ := d.stats.CheckpointsAfter(0)
 		if slices.ContainsFunc(records[max(len(records)-recentCheckpoints, 0):], health.IsSlowed) {
 			st.Checkpoints.SlowedPercent = d.cadence.SlowedPercent()

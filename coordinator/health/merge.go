@@ -65,12 +65,12 @@ func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api
 
 // makeVMFromView returns the little that is known of a VM on a host that gave no share.
 func makeVMFromView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.OverviewGuest {
-	g := api.OverviewGuest{Primary: p.Record.Speaker, Note: h.Problem, Stale: !h.Up, Status: api.PairStatus{
+	g := api.OverviewGuest{Primary: p.Record.Primary, Note: h.Problem, Stale: !h.Up, Status: api.PairStatus{
 		Pair: p.Name, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason, Since: v.Since,
 		Standby: p.Record.Standby, Peers: []api.Peer{},
 	}}
 	// without the witness there is no record
-	if v.Role == pair.Speaker.String() && v.Generation >= p.Record.Generation {
+	if v.Role == pair.Primary.String() && v.Generation >= p.Record.Generation {
 		g.Primary = v.Node
 	}
 	if !p.Record.Ended {

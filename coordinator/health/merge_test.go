@@ -17,7 +17,7 @@ import (
 func TestPrimaryWithoutShare(t *testing.T) {
 	const problem = "host a does not answer in time"
 	cluster := api.Cluster{Pairs: []registry.Pair{{
-		Name: "g", Record: witness.Record{Generation: 3, Speaker: "a"},
+		Name: "g", Record: witness.Record{Generation: 3, Primary: "a"},
 		Views: []registry.View{{Pair: "g", Node: "a", State: "solo", Role: "speaker", Generation: 3}, {Pair: "g", Node: "b", State: "stopped", Generation: 9}},
 	}}}
 	for what, own := range map[string][]api.OverviewGuest{

@@ -41,7 +41,7 @@ func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart
 		g.Reason = v.Why // the pair machine's state does not show these faults
 	}
 	switch {
-	case st.Role == pair.Speaker.String() && isServing(st.State):
+	case st.Role == pair.Primary.String() && isServing(st.State):
 		g.Primary, sender = st.Node, st.Node
 	case g.Condition != notify.NotServed && g.Condition != notify.ShutDown:
 		g.Primary, sender = newVM(reports, hosts).primary, ""

@@ -61,7 +61,7 @@ func newVM(reports []api.OverviewGuest, hosts []api.OverviewHost) *vm {
 	}
 	rank := func(r api.OverviewGuest) (n int) {
 		st := &r.Status
-		isOut := st.Role != pair.Speaker.String() && (st.State == pair.Standby.String() || st.Generation == 0)
+		isOut := st.Role != pair.Primary.String() && (st.State == pair.Standby.String() || st.Generation == 0)
 		for _, good := range []bool{!r.Stale, st.Generation == all[0].Status.Generation, !isOut, st.Node == m.primary} {
 			if n *= 2; good {
 				n++
@@ -70,7 +70,7 @@ func newVM(reports []api.OverviewGuest, hosts []api.OverviewHost) *vm {
 		return n
 	}
 	lead := slices.MaxFunc(all, func(a, b api.OverviewGuest) int { return rank(a) - rank(b) })
-	if lead.Status.Role == pair.Speaker.String() && !lead.Stale && isServing(lead.Status.State) {
+	if lead.Status.Role == pair.Primary.String() && !lead.Stale && isServing(lead.Status.State) {
 		m.primary = lead.Status.Node
 	}
 	m.lead, m.live = &lead, slices.DeleteFunc(all, func(r api.OverviewGuest) bool { return r.Stale })

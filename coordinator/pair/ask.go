@@ -70,9 +70,9 @@ func (m *Machine) askCheckpoint(a Ask) string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing:
 		return m.explainBusy()
-	case m.role == Speaker && m.qemu.paused:
+	case m.role == Primary && m.qemu.paused:
 		return m.whyPaused() + ", and a checkpoint would resume it"
-	case m.role == Speaker:
+	case m.role == Primary:
 		m.requestCheckpoint(reasonManual)
 		m.requests.add(a)
 	case m.requests.forward(a):
@@ -96,7 +96,7 @@ func (m *Machine) askFailover(a Ask) string {
 		m.toClaiming(claim{how: TakeOver}, "takeover asked for by an operator: "+m.secondary.heldTakeover)
 	case !m.peers.isUp(m.Partner()):
 		return "host " + m.Partner() + " does not answer"
-	case m.role == Speaker:
+	case m.role == Primary:
 		if why := m.explainUnreachable(m.partner, "colod migrate VM --force"); why != "" {
 			return why
 		}
@@ -167,7 +167,7 @@ func (m *Machine) askStart(a Ask) string {
 		m.idle.chooseState()
 	case Stopped:
 		m.requests.add(a)
-		if m.owner.Record.Exists() && m.owner.Record.Speaker != m.cfg.Self {
+		if m.owner.Record.Exists() && m.owner.Record.Primary != m.cfg.Self {
 			// The VM last ran on another host. The driver reports the state of the local images
 			// with the next read of the record.
 			m.stopped.asked = &a
@@ -200,7 +200,7 @@ func (m *Machine) askStart(a Ask) string {
 // as a secondary that no longer follows the primary.
 func (m *Machine) askAlone(a Ask) string {
 	switch {
-	case m.role != Speaker:
+	case m.role != Primary:
 		return m.explainBusy()
 	case m.state == Solo:
 		m.requests.reply(a, "")

@@ -73,7 +73,7 @@ func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 		{"an epoch with output", 1000 * ms, 25 * ms, 10 * ms, Talks{Sent: true}, 25 * ms},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Strict: true})
-		m.state, m.role, m.qemu.id, m.clock.now = Protected, Speaker, 1, time.Hour
+		m.state, m.role, m.qemu.id, m.clock.now = Protected, Primary, 1, time.Hour
 		m.SetIntervals(c.idle, c.talking)
 		m.ckpt.scheduleNext()
 		begun := time.Duration(0)
@@ -121,7 +121,7 @@ func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
 		{"output in epochs", 25 * ms, 100 * ms, MemoryChanged{}, Talks{Sent: true}},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Strict: true})
-		m.state, m.role, m.qemu.id, m.clock.now = Protected, Speaker, 1, time.Hour
+		m.state, m.role, m.qemu.id, m.clock.now = Protected, Primary, 1, time.Hour
 		m.SetIntervals(300*ms, c.talking)
 		m.ckpt.scheduleNext()
 		begun := 0

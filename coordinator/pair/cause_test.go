@@ -85,7 +85,7 @@ func TestDrainedRefusalIsToldByItsCause(t *testing.T) {
 		if waits := a.State() == Protected && a.remedy.offer.fault != noFault; waits != w.isMeant {
 			t.Errorf("%s: the primary is %v, and waits for an answer: %v", w.name, a.State(), waits)
 		}
-		if s.play("go b", "pass 2s"); w.isMeant && s.node("b").m.Role() != Speaker {
+		if s.play("go b", "pass 2s"); w.isMeant && s.node("b").m.Role() != Primary {
 			t.Errorf("%s: the VM stays with its hung QEMU: %s", w.name, a.Reason())
 		}
 	}

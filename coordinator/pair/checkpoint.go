@@ -65,13 +65,13 @@ func (m *Machine) checkpointNow() {
 	isPausedOrResuming := m.qemu.paused || m.qemu.pausing != 0 || m.qemu.resuming != 0 || m.planner.step == planPause
 	// Only a protected primary with an intact session (unusable is "") begins a checkpoint. While a
 	// crash is being judged, a checkpoint would copy the crash to the secondary.
-	if m.state != Protected || m.role != Speaker || m.unusable != "" || m.ckpt.pending.empty() ||
+	if m.state != Protected || m.role != Primary || m.unusable != "" || m.ckpt.pending.empty() ||
 		isPausedOrResuming || m.crash.judging {
 		return
 	}
 	rs := m.ckpt.pending
 	m.ckpt.pending = reasons{}
-	m.become(Checkpointing, Speaker, "checkpoint: "+rs.String())
+	m.become(Checkpointing, Primary, "checkpoint: "+rs.String())
 	m.ckpt.begin(m.cfg.CheckpointTimeout, rs)
 }
 
@@ -162,7 +162,7 @@ func (m *Machine) checkpointDone(rs reasons) {
 		m.syncing.recordSecondary()
 		return
 	}
-	m.become(Protected, Speaker, "protected by host "+m.partner)
+	m.become(Protected, Primary, "protected by host "+m.partner)
 	m.requests.answer(OpCheckpoint, "")
 	m.ckpt.scheduleNext()
 	m.planner.pauseAfterCheckpoint(rs)

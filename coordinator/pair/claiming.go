@@ -81,32 +81,32 @@ type claim struct {
 func (m *Machine) toClaiming(c claim, reason string) {
 	r := m.owner.Record
 	// The record names only other hosts, and no operator has overruled it.
-	belongsToOthers := r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against
+	belongsToOthers := r.Primary != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against
 	if r.Exists() && (r.Ended || belongsToOthers) {
 		m.handleChangedRecord() // there is nothing to be claimed
 		return
 	}
 	role := m.role
 	if role == NoRole {
-		role = Speaker
+		role = Primary
 	}
 	// If the secondary is being given up, a broken stream is only the effect of that.
 	reason, c.asked = cmp.Or(m.remedy.dropWhy, reason), m.remedy.hasAsked
 	c.reason, c.node, c.session = reason, m.Partner(), m.session
 	m.claiming.claim = c
 	m.claiming.rival = m.claiming.findRival()
-	if role == Speaker && m.session != "" {
+	if role == Primary && m.session != "" {
 		m.out.emit(HoldAll{})
 	}
 	m.cutSession()
-	if role == Speaker && m.qemu.id != 0 {
+	if role == Primary && m.qemu.id != 0 {
 		m.cfg.Identity.Cut() // the output is blocked, so the following disk writes are unheard
 	}
 	m.become(Claiming, role, reason)
 	if m.qemu.id != 0 && !c.still {
 		m.qemu.free() // QEMU leaves COLO
 	}
-	if role == Speaker && c.session != "" {
+	if role == Primary && c.session != "" {
 		m.claiming.isWaived = m.claiming.hasWaiver()
 		wait := m.cfg.RecordPoll // winning the record is better than a waiver, if it happens soon
 		if c.asked {
@@ -171,7 +171,7 @@ func (st *claimingState) writeClaim() {
 		// The mark tells the next colod that the pause is not an operator's.
 		reason = ownership.FormatResume(reason)
 	}
-	m.swapRecord(witness.Record{Speaker: m.cfg.Self}, reason)
+	m.swapRecord(witness.Record{Primary: m.cfg.Self}, reason)
 }
 
 // handleEvent retries the claim until it is won or lost.
@@ -331,7 +331,7 @@ func (st *claimingState) canGiveBack() bool {
 
 // giveBack writes the host that handed over back into the record. No output has left this host.
 func (st *claimingState) giveBack(why string) {
-	st.m.swapRecord(witness.Record{Speaker: st.node}, ownership.FormatResume(why))
+	st.m.swapRecord(witness.Record{Primary: st.node}, ownership.FormatResume(why))
 }
 
 // mustFence reports whether fencing is configured and the other host may still send output: that
@@ -369,7 +369,7 @@ func (st *claimingState) overrulesRecord() bool {
 // hasWaiver reports whether the secondary has promised not to take over.
 func (st *claimingState) hasWaiver() bool {
 	s := st.m.peers.lastStatus(st.node)
-	return st.m.role == Speaker && s != nil && s.Waived != "" && s.Waived == st.session
+	return st.m.role == Primary && s != nil && s.Waived != "" && s.Waived == st.session
 }
 
 // needsWaiver reports whether a waiver would let the VM serve clients sooner.

@@ -9,9 +9,9 @@ package pair
 // of the local images: Lost is why they may be outdated, and Useless says that nothing can boot
 // from them. A waiver is a secondary's promise not to take over (waived.go).
 
-// MissesSpeaker reports whether the present reason is that the primary does not answer, and how the
+// MissesPrimary reports whether the present reason is that the primary does not answer, and how the
 // VM can be started here.
-func (m *Machine) MissesSpeaker() bool { return m.state == Standby && m.disks.OffersStart(m.clock.now) }
+func (m *Machine) MissesPrimary() bool { return m.state == Standby && m.disks.OffersStart(m.clock.now) }
 
 // Loses says what is lost if the VM is started from the disks here. It returns "" while the VM has
 // a QEMU or a role on this host, or runs on another host.
@@ -82,9 +82,9 @@ func (m *Machine) forceStartHint() string { return m.disks.FormatForceHint(m.Los
 func (m *Machine) startFromLocalDisks(a Ask) string {
 	// The start is sure to lose nothing if the images are in order, and this host is the primary,
 	// or is a secondary with current disks whose primary does not answer.
-	losesNothing := m.disks.Judge().Lost == "" && (m.owner.Record.Speaker == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Speaker))
+	losesNothing := m.disks.Judge().Lost == "" && (m.owner.Record.Primary == m.cfg.Self || m.disks.AreCurrent() && !m.peers.isUp(m.owner.Record.Primary))
 	// Another host has handed the VM over to this host, and may still keep its paused QEMU.
-	wasHandedOver := m.owner.Record.Speaker == m.cfg.Self && m.owner.HandedOverBy() != ""
+	wasHandedOver := m.owner.Record.Primary == m.cfg.Self && m.owner.HandedOverBy() != ""
 	// A waiting secondary ends when this host has won the record.
 	isChoice := m.isSecondaryWaiting()
 	switch {
@@ -96,7 +96,7 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	case m.disks.Judge().Useless:
 		return m.disks.Judge().Lost
 	case losesNothing, a.Force, a.Op == OpForce: // the start goes ahead
-	case m.state == Standby && m.peers.isUp(m.owner.Record.Speaker) && m.peers.lastStatus(m.owner.Record.Speaker) != nil && m.peers.lastStatus(m.owner.Record.Speaker).Images == "":
+	case m.state == Standby && m.peers.isUp(m.owner.Record.Primary) && m.peers.lastStatus(m.owner.Record.Primary) != nil && m.peers.lastStatus(m.owner.Record.Primary).Images == "":
 		// The primary's host answers, and reports nothing against its own images.
 		return m.explainBusy() // the primary's host starts the VM, or reports why not
 	default:

@@ -82,7 +82,7 @@ func (m *Machine) handleCrash(ev GuestCrashed) {
 	}
 	c.kind, c.at = ev.Kind, m.clock.now
 	m.out.emit(KeepCrash{Kind: ev.Kind})
-	if m.role == Speaker {
+	if m.role == Primary {
 		c.judging = true
 		m.out.emit(Note{Text: ev.Kind.String()})
 		m.judgeSoon()
@@ -107,7 +107,7 @@ func (m *Machine) judgeCrash() {
 	protected := m.state == Protected
 	secondarySeemsHealthy := protected && !c.copied && !m.hasSecondaryCrashed()
 	switch {
-	case m.role != Speaker || !m.qemu.isActive() || m.clock.isSet(timerGrace):
+	case m.role != Primary || !m.qemu.isActive() || m.clock.isSet(timerGrace):
 		return
 	case c.kind == "":
 		// This copy is healthy, so a checkpoint repairs a crashed secondary.
@@ -197,7 +197,7 @@ func (m *Machine) noteCrashCopied() {
 // findSecondaryCrash returns how the secondary has crashed, as far as this host knows from its own
 // copy.
 func (m *Machine) findSecondaryCrash() CrashKind {
-	if m.role == Secondary || m.role == Speaker && m.crash.copied {
+	if m.role == Secondary || m.role == Primary && m.crash.copied {
 		return m.crash.kind
 	}
 	return ""
@@ -216,7 +216,7 @@ func (m *Machine) noteReportedCrash(from string, kind CrashKind, reboots int) {
 	switch {
 	case kind == "" || from != m.partner || m.crash.kind != "":
 		// The session's other host reports no crash, or this host knows of one already.
-	case m.role == Speaker && !m.clock.isSet(timerCrash):
+	case m.role == Primary && !m.clock.isSet(timerCrash):
 		m.judgeSoon()
 	case m.role == Secondary:
 		m.crash.kind, m.crash.at = kind, m.clock.now

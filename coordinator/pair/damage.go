@@ -24,7 +24,7 @@ func (m *Machine) doDisksDiffer() bool { return m.explainDamage(m.owner.Record.S
 // disks differ.
 func (m *Machine) explainDiskChoice() string {
 	r := &m.owner.Record
-	return m.explainHeldTakeover() + ". To boot from those of host " + r.Speaker + ", run colod start " + m.cfg.Pair + " --force on host " + r.Speaker
+	return m.explainHeldTakeover() + ". To boot from those of host " + r.Primary + ", run colod start " + m.cfg.Pair + " --force on host " + r.Primary
 }
 
 func (m *Machine) explainHeldTakeover() string {
@@ -36,8 +36,8 @@ func (m *Machine) explainHeldTakeover() string {
 // operator's choice. It no longer does once it was chosen, even if the record does not show that.
 func (m *Machine) isSecondaryWaiting() bool {
 	s := m.peers.lastStatus(m.owner.Record.Standby)
-	isIdle := s != nil && s.HasQEMU && s.Role != Speaker && s.State != Claiming && s.State != Promoting
-	return isIdle && m.owner.Record.Speaker == m.cfg.Self && m.doDisksDiffer()
+	isIdle := s != nil && s.HasQEMU && s.Role != Primary && s.State != Claiming && s.State != Promoting
+	return isIdle && m.owner.Record.Primary == m.cfg.Self && m.doDisksDiffer()
 }
 
 // followsOtherDisks reports whether the secondary here has a primary, which may hang, and whether
@@ -49,7 +49,7 @@ func (m *Machine) followsOtherDisks() bool {
 // awaitsDiskChoice reports whether the secondary here has lost its primary, and waits for an
 // operator because the disks differ. In Idle, a restarted colod has found that secondary.
 func (m *Machine) awaitsDiskChoice() bool {
-	primary := m.peers.lastStatus(m.owner.Record.Speaker)
+	primary := m.peers.lastStatus(m.owner.Record.Primary)
 	isFound := m.state == Idle && m.qemu.isActive() && m.owner.Record.Standby == m.cfg.Self && (primary == nil || !primary.HasQEMU)
 	return m.doDisksDiffer() && (m.secondary.heldTakeover != "" || isFound)
 }
@@ -68,7 +68,7 @@ func (m *Machine) chooseSecondaryDisks() {
 // describeSecondaryDamage returns how the secondary's disks are damaged, or "". The primary sends
 // this in its status.
 func (m *Machine) describeSecondaryDamage() string {
-	if m.role != Speaker || m.damage.Node != m.partner || m.partner == "" {
+	if m.role != Primary || m.damage.Node != m.partner || m.partner == "" {
 		return ""
 	}
 	return clip(m.damage.How)

@@ -31,7 +31,7 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 			s.play("pass 5m")
 			return s
 		}
-		if s := play(); s.recs[""].Speaker != "a" {
+		if s := play(); s.recs[""].Primary != "a" {
 			t.Errorf("%s: the VM has moved:\n%s", name, s.out.String())
 		}
 		for host := range strings.SplitSeq(c.choices, "") {
@@ -44,7 +44,7 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 				t.Errorf("%s: a command without --force has chosen:\n%s", name, s.out.String())
 			}
 			s.play(map[string]string{"a": "event a Ask Op=start Force=true", "b": "event b Ask Op=force"}[host], "pass 5s")
-			if m := s.node(host).m; s.recs[""].Speaker != host || m.Role() != Speaker || !m.HasQEMU() {
+			if m := s.node(host).m; s.recs[""].Primary != host || m.Role() != Primary || !m.HasQEMU() {
 				t.Errorf("%s: host %s cannot be chosen:\n%s", name, host, s.out.String())
 			}
 		}
@@ -63,7 +63,7 @@ func TestChoiceBesideAHungPrimary(t *testing.T) {
 	if s.play("away b", "event b Ask Op=force", "pass 20s"); s.node("b").m.Role() != Secondary || s.recs[""].Standby != "b" {
 		t.Errorf("without the witness, host b has left its primary:\n%s", s.out.String())
 	}
-	if s.play("back b", "event b Ask Op=force", "pass 5s"); s.recs[""].Speaker != "b" || s.node("a").m.Role() == Speaker {
+	if s.play("back b", "event b Ask Op=force", "pass 5s"); s.recs[""].Primary != "b" || s.node("a").m.Role() == Primary {
 		t.Errorf("host b cannot be chosen:\n%s", s.out.String())
 	}
 }
@@ -78,7 +78,7 @@ func TestOnlyOneChoiceOfDisks(t *testing.T) {
 	if !s.node("b").m.Forced() {
 		t.Fatalf("host b does not serve:\n%s", s.out.String())
 	}
-	if s.play("event a Ask Op=start Force=true", "settle"); s.node("a").m.Role() == Speaker {
+	if s.play("event a Ask Op=start Force=true", "settle"); s.node("a").m.Role() == Primary {
 		t.Errorf("both hosts are primary:\n%s", s.out.String())
 	}
 }

@@ -37,7 +37,7 @@ func (d *draining) explainNeededSecondary() string {
 	switch {
 	case m.state != Protected && m.state != Checkpointing && m.state != Syncing:
 		return m.explainBusy()
-	case !m.peers.isUp(m.partner), primary == nil, primary.Role != Speaker, !primary.HasQEMU, primary.HostEnds,
+	case !m.peers.isUp(m.partner), primary == nil, primary.Role != Primary, !primary.HasQEMU, primary.HostEnds,
 		m.secondary.heldTakeover != "", m.secondary.suspicion != "":
 		// The primary is not known to run the VM, or its host is shutting down. Or this secondary
 		// has lost the primary or its stream of state already.

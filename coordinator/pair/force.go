@@ -74,7 +74,7 @@ func (m *Machine) askForce(a Ask) string {
 			// witness may have been made from an old backup.
 			s := m.peers.lastStatus(name)
 			canRecordDecide := !m.owner.IsStale() && !m.ranUnderFormerArbiter()
-			mayBePrimary := s == nil || s.Role == Speaker && s.State != Claiming
+			mayBePrimary := s == nil || s.Role == Primary && s.State != Claiming
 			if m.peers.isUp(name) && (canRecordDecide || mayBePrimary) {
 				return "host " + name + " answers: stop it there first, or let it take over"
 			}
@@ -90,7 +90,7 @@ func (m *Machine) askForce(a Ask) string {
 	case (m.state == Idle || m.state == Standby) && m.qemu.id == 0 && m.qemu.ending == 0 && m.qemu.finding == 0:
 		// This host is known to have no QEMU, so the VM has to boot.
 		return m.startFromLocalDisks(a)
-	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
+	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
 		// The VM runs here. If the read shows that the witness went back to an older record,
 		// rewriteStaleRecord writes the newest one again.
 		m.requests.add(a)
@@ -143,7 +143,7 @@ func (m *Machine) reconcileForcedRecord(ev Event) {
 			m.protectAgain()
 		}
 	case m.owner.IsClaimable(), m.claiming.overrulesRecord():
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, m.reason)
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, m.reason)
 	default:
 		m.toFenced("another host has taken over: " + m.owner.Record.String())
 	}

@@ -39,7 +39,7 @@ func (m *Machine) handleUnexplainedStop() {
 // askRunState asks the primary's QEMU why the VM is paused, if it still is.
 func (m *Machine) askRunState() {
 	// In ckptStopped, a checkpoint explains the pause.
-	if !m.qemu.isActive() || m.role != Speaker || m.ckpt.phase == ckptStopped {
+	if !m.qemu.isActive() || m.role != Primary || m.ckpt.phase == ckptStopped {
 		return
 	}
 	m.qemu.halt.asking = m.out.newOp()
@@ -49,7 +49,7 @@ func (m *Machine) askRunState() {
 // handleRunState handles QEMU's answer to askRunState.
 func (m *Machine) handleRunState(ev QEMUChecked) {
 	switch {
-	case m.qemu.ending != 0 || m.role != Speaker:
+	case m.qemu.ending != 0 || m.role != Primary:
 	case ev.Err != "":
 		m.clock.set(timerHalt, haltAgain) // other checks find out whether QEMU hangs
 	case ev.State == stateInternalError:
@@ -81,7 +81,7 @@ func (m *Machine) Halted() string {
 	switch {
 	case m.qemu.id == 0:
 		return ""
-	case m.crash.kind != "" && m.role == Speaker:
+	case m.crash.kind != "" && m.role == Primary:
 		return m.crash.why()
 	case !m.qemu.paused:
 		return ""

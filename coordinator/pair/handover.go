@@ -108,14 +108,14 @@ func (h *handover) takeNextStep() bool {
 	}
 	switch m.state {
 	case Protected, Checkpointing:
-		if m.role == Speaker {
+		if m.role == Primary {
 			// A VM that moves need not shut down, so the move may use half of the time that is
 			// reserved for the shutdown.
 			h.moveVM(isStuckTooLong || m.clock.now >= h.until+h.grace/2)
 		}
 	case Syncing:
 		// In syncRecording the copy is complete, and only the record remains to be written.
-		if m.role == Speaker && isTooLateToCopy && m.syncing.step != syncRecording {
+		if m.role == Primary && isTooLateToCopy && m.syncing.step != syncRecording {
 			m.syncing.abort(hostEnds + ", and there is no time to copy the VM")
 		}
 	case Solo:
@@ -192,7 +192,7 @@ func (h *handover) shutDownGuest() {
 	m := h.m
 	const reason = hostEnds + ", and no other host can take over: the VM is shut down"
 	if m.state == Solo {
-		m.become(Solo, Speaker, reason)
+		m.become(Solo, Primary, reason)
 	} else {
 		m.out.warn(reason)
 	}

@@ -26,7 +26,7 @@ func (m *Machine) handleHungQEMU(ev QEMUHung) {
 	switch {
 	case ev.Disk:
 		m.dropSickSecondary(HeldBack{By: OtherDisk, Reason: ev.Reason, IsSilent: true})
-	case m.role == Speaker && !ev.Slow:
+	case m.role == Primary && !ev.Slow:
 		m.leaveFailedDisk(ev.Reason)
 	case m.qemu.paused: // nothing is done while the VM is paused
 	case ev.Slow:
@@ -62,13 +62,13 @@ func (m *Machine) leaveFailedDisk(reason string) {
 func (m *Machine) handleSlowQEMU(reason string) {
 	switch {
 	case m.qemu.ending != 0, m.clock.isSet(timerGrace):
-	case m.maint.on && m.role == Speaker:
+	case m.maint.on && m.role == Primary:
 		// Maintenance spares only a primary, because a secondary that hangs would hold the VM back.
 		m.qemu.warnSlow(reason + "; maintenance prevents the repair")
 	case m.role == Secondary && (m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		// The primary gives this secondary up, and the record then no longer names this host.
 		m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(reason), Hung: true, Cause: CauseOther})
-	case m.role != Speaker:
+	case m.role != Primary:
 	case m.state == Protected || m.state == Checkpointing:
 		if m.canOfferTakeover() {
 			m.remedy.offerTakeover(takeoverOffer{hungQEMU, reason, reason})
@@ -140,7 +140,7 @@ func (m *Machine) endUselessQEMU(reason string) {
 // take over, so it is given up, and a new secondary is made.
 func (m *Machine) handleSilentSecondary(reason string) {
 	switch {
-	case m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.qemu.paused:
+	case m.role != Primary || m.state != Protected && m.state != Checkpointing || m.unusable != "" || m.qemu.paused:
 		// Only a protected primary acts. A broken session (unusable) is being handled already, and
 		// a paused VM sends nothing anyway.
 	case m.remedy.isDropping():

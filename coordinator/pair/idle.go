@@ -155,7 +155,7 @@ func (st *idleState) chooseState() {
 	}
 	hasQEMU := m.qemu.id != 0
 	// The record says that the VM runs here, but another program has migrated it away.
-	if m.qemu.migratedAway && hasQEMU && m.owner.Record.Exists() && m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
+	if m.qemu.migratedAway && hasQEMU && m.owner.Record.Exists() && m.owner.Record.Primary == m.cfg.Self && !m.owner.Record.Ended {
 		m.stopAfterMigration()
 		return
 	}
@@ -189,7 +189,7 @@ func (st *idleState) chooseState() {
 		}
 	case !m.owner.Record.Exists() && mayCreateRecord:
 		st.wait = waitCreate
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "new VM")
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, "new VM")
 	case !m.owner.Record.Exists() && hasQEMU:
 		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
@@ -197,13 +197,13 @@ func (st *idleState) chooseState() {
 	case hasQEMU && m.owner.RestartedAfterEnd():
 		// The witness's record says that the VM has ended, but the VM was started here since.
 		st.wait = waitCreate
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "written again: the witness had an older record")
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, "written again: the witness had an older record")
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
-	case m.owner.Record.Speaker == m.cfg.Self:
+	case m.owner.Record.Primary == m.cfg.Self:
 		st.chooseAsPrimary(hasQEMU)
 	case !hasQEMU:
-		m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
+		m.toStandby("the VM runs on host " + m.owner.Record.Primary)
 	case m.hasHandedOverQEMU():
 		// The QEMU here is the paused former primary of a switchover (kept.go).
 		st.awaitHandover()
@@ -213,7 +213,7 @@ func (st *idleState) chooseState() {
 	case m.owner.Record.Standby == m.cfg.Self:
 		st.chooseAsSecondary()
 	default:
-		m.toFenced("the VM belongs to host " + m.owner.Record.Speaker + ", and this host is not its secondary")
+		m.toFenced("the VM belongs to host " + m.owner.Record.Primary + ", and this host is not its secondary")
 	}
 }
 
@@ -299,9 +299,9 @@ func (st *idleState) shouldAwaitStatuses() bool {
 // live primary will start a new session. If the primary does not answer, this QEMU takes over.
 func (st *idleState) chooseAsSecondary() {
 	m := st.m
-	if p := m.peers.lastStatus(m.owner.Record.Speaker); p != nil {
+	if p := m.peers.lastStatus(m.owner.Record.Primary); p != nil {
 		if p.HasQEMU {
-			m.toFenced("the VM runs on host " + m.owner.Record.Speaker + "; the secondary found here no longer receives its state")
+			m.toFenced("the VM runs on host " + m.owner.Record.Primary + "; the secondary found here no longer receives its state")
 			return
 		}
 		if m.doDisksDiffer() {
@@ -313,13 +313,13 @@ func (st *idleState) chooseAsSecondary() {
 			return
 		}
 		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
-		m.toClaiming(claim{how: Alone}, "host "+m.owner.Record.Speaker+" has no running copy, so the secondary found here takes over")
+		m.toClaiming(claim{how: Alone}, "host "+m.owner.Record.Primary+" has no running copy, so the secondary found here takes over")
 		return
 	}
 	if st.wait != waitPrimary {
 		st.wait = waitPrimary
 		m.role = Secondary
-		m.reason = "a secondary was found here; waiting for host " + m.owner.Record.Speaker
+		m.reason = "a secondary was found here; waiting for host " + m.owner.Record.Primary
 		m.clock.set(timerPhase, m.cfg.AdoptWait)
 	}
 	st.schedulePoll()
@@ -351,12 +351,12 @@ func (st *idleState) handleTimeout() {
 		if m.doDisksDiffer() {
 			m.setReason(m.explainDiskChoice())
 		}
-		if m.peers.isUp(m.owner.Record.Speaker) || m.doDisksDiffer() {
+		if m.peers.isUp(m.owner.Record.Primary) || m.doDisksDiffer() {
 			m.clock.set(timerPhase, m.cfg.AdoptWait)
 			return
 		}
 		m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, m.qemu.paused
-		m.toClaiming(claim{how: Alone, missing: true}, "host "+m.owner.Record.Speaker+" does not answer: the secondary found here takes over")
+		m.toClaiming(claim{how: Alone, missing: true}, "host "+m.owner.Record.Primary+" does not answer: the secondary found here takes over")
 	}
 }
 
@@ -391,11 +391,11 @@ func (st *idleState) retryStart() {
 // to run the VM, or an operator decides.
 func (st *idleState) awaitNewPrimary() {
 	m := st.m
-	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && s.HasQEMU && m.peers.isServing(*s) {
-		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
+	if s := m.peers.lastStatus(m.owner.Record.Primary); s != nil && s.HasQEMU && m.peers.isServing(*s) {
+		m.toFenced("the VM runs on host " + m.owner.Record.Primary)
 		return
 	}
-	m.reportWait("the VM ran here under another witness, and the record of this witness names host "+m.owner.Record.Speaker+
+	m.reportWait("the VM ran here under another witness, and the record of this witness names host "+m.owner.Record.Primary+
 		", as after the restore of an older backup. If the VM is here, run: colod failover "+m.cfg.Pair+" --force", true)
 	st.schedulePoll()
 }

@@ -29,8 +29,8 @@ func (m *Machine) keepHandedOverQEMU() {
 // awaitHandover keeps the QEMU of a VM that was handed over until the new primary serves clients.
 func (st *idleState) awaitHandover() {
 	m := st.m
-	if s := m.peers.lastStatus(m.owner.Record.Speaker); s != nil && m.peers.isServing(*s) {
-		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
+	if s := m.peers.lastStatus(m.owner.Record.Primary); s != nil && m.peers.isServing(*s) {
+		m.toFenced("the VM runs on host " + m.owner.Record.Primary)
 		return
 	}
 	st.wait = waitServed
@@ -42,7 +42,7 @@ func (st *idleState) awaitHandover() {
 // to decide.
 func (st *idleState) explainKeptQEMU() (why string, needsOperator bool) {
 	m := st.m
-	to := m.owner.Record.Speaker
+	to := m.owner.Record.Primary
 	switch {
 	case !m.peers.isUp(to):
 		return "host " + to + " should have taken over, but does not answer. The VM is paused here until it does. If host " + to + " is off, resume the VM here: colod failover " +
@@ -62,7 +62,7 @@ func (m *Machine) continueKept(a Ask) string {
 	}
 	m.requests.add(a)
 	m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, true
-	reason := "resumed by an operator: host " + m.owner.Record.Speaker + " should have taken over, but was lost"
+	reason := "resumed by an operator: host " + m.owner.Record.Primary + " should have taken over, but was lost"
 	// The claim overrules the record that names the other host, and QEMU stays paused until the
 	// claim is won.
 	m.toClaiming(claim{how: Released, still: true, against: m.owner.Record.Generation}, reason)
@@ -77,7 +77,7 @@ func (m *Machine) continueKept(a Ask) string {
 // from the record that the VM runs here.
 func (m *Machine) confirmHandover() {
 	if from := m.owner.HandedOverBy(); from != "" && !m.peers.isUp(from) && !m.forced && m.owner.SwapOp == 0 {
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, "the VM runs on host "+m.cfg.Self)
 	}
 }
 

@@ -220,13 +220,13 @@ func (m *Machine) dispatch(ev Event) {
 	case Standby:
 		m.standby.handleEvent(ev)
 	case Syncing:
-		if m.role == Speaker {
+		if m.role == Primary {
 			m.syncing.handleAsPrimary(ev)
 		} else {
 			m.syncing.handleAsSecondary(ev)
 		}
 	case Protected, Checkpointing:
-		if m.role == Speaker {
+		if m.role == Primary {
 			m.stepProtectedPrimary(ev)
 		} else {
 			m.secondary.handleEvent(ev)
@@ -291,7 +291,7 @@ func (m *Machine) settle() {
 	case Protected, Checkpointing, Claiming:
 		// A protected secondary leaves these states without the witness. A primary and a claiming
 		// host need the witness, and end here only once they have waited for it in vain.
-		if m.role != Speaker && m.state != Claiming || !hasGivenUpOnWitness {
+		if m.role != Primary && m.state != Claiming || !hasGivenUpOnWitness {
 			return
 		}
 		// Whoever reaches the witness first continues with the VM: the other host, or the next

@@ -22,7 +22,7 @@ func (m *Machine) Held() string {
 		return "takeover: " + m.secondary.heldTakeover
 	case m.state == Idle && m.idle.wait == waitHeld:
 		return "start of the VM: " + m.reason
-	case m.net.lost > 0 && m.role == Speaker && m.state != Solo:
+	case m.net.lost > 0 && m.role == Primary && m.state != Solo:
 		return "handover to host " + m.partner + ": " + m.net.why
 	case m.state == Solo && m.cfg.AutoProtect:
 		return "protection"

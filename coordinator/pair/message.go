@@ -449,7 +449,7 @@ func (r Role) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
 // UnmarshalText reads a role's name.
 func (r *Role) UnmarshalText(b []byte) error {
-	for _, k := range []Role{NoRole, Speaker, Secondary} {
+	for _, k := range []Role{NoRole, Primary, Secondary} {
 		if k.String() == string(b) {
 			*r = k
 			return nil

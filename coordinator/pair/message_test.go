@@ -14,17 +14,17 @@ import (
 
 // samples is one valid message of each kind.
 var samples = []Message{
-	Status{Boot: 1 << 47, State: Checkpointing, Role: Speaker, Generation: 7, HasQEMU: true, Session: "ab-1", Reason: "protected by host b"},
+	Status{Boot: 1 << 47, State: Checkpointing, Role: Primary, Generation: 7, HasQEMU: true, Session: "ab-1", Reason: "protected by host b"},
 	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
-	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Speaker: "a", Standby: "b", Reason: "protected"}},
+	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Primary: "a", Standby: "b", Reason: "protected"}},
 	Abort{Session: "ab-1", Reason: "link lost"},
 	PeerQEMUDied{Session: "ab-1", Generation: 8, Reason: "killed"},
 	PeerEnded{Generation: 8, Reason: "guest-shutdown"},
 	COLOBroken{Session: "ab-1", Reason: "error"},
 	Request{Op: OpStop, GraceMS: 20000},
-	Request{Op: OpMigrate, Target: "c", Role: Speaker},
+	Request{Op: OpMigrate, Target: "c", Role: Primary},
 	Reply{Op: OpMigrate, Err: "host c has no room"},
 	HandOver{Session: "ab-1", Generation: 8, Reason: "switchover"},
 }
@@ -164,12 +164,12 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	if arg&1 != 0 {
 		err = "failed"
 	}
-	rec := witness.Record{Pair: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Speaker: "a"}
+	rec := witness.Record{Pair: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Primary: "a"}
 	if arg&2 != 0 {
-		rec.Speaker = "b"
+		rec.Primary = "b"
 	}
 	if arg&4 != 0 {
-		rec.Standby = map[string]string{"a": "b", "b": "a"}[rec.Speaker]
+		rec.Standby = map[string]string{"a": "b", "b": "a"}[rec.Primary]
 	}
 	rec.Ended = arg&8 != 0 && rec.Standby == ""
 	peer := "b"

@@ -49,7 +49,7 @@ func (n namesakes) refuseIfReplaced(a Ask) bool {
 func (n namesakes) pollProtected() {
 	m := n.m
 	// Without a report, this host has no identity by which a namesake could be told from it.
-	if m.role != Speaker || m.state != Protected && m.state != Checkpointing || m.cfg.Identity.Report() == nil {
+	if m.role != Primary || m.state != Protected && m.state != Checkpointing || m.cfg.Identity.Report() == nil {
 		return
 	}
 	// A plan, the end of colod and a swap use the record for their own purposes.

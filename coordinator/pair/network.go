@@ -64,7 +64,7 @@ func (m *Machine) Unreachable() string { return m.net.why }
 func (m *Machine) moveIfUnreachable() {
 	s := m.peers.lastStatus(m.partner)
 	switch {
-	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Speaker, m.state != Protected && m.state != Checkpointing:
+	case m.net.lost == 0 || m.net.now < m.net.lost, m.role != Primary, m.state != Protected && m.state != Checkpointing:
 		// Clients reach the VM here, the network is recovering, or this is no protected primary.
 	case s == nil || !s.NetworkKnown || s.NetworkLost >= m.net.lost || s.HostEnds, m.doDisksDiffer():
 		// The other host is not known to be better, is shutting down, or has other disks.

@@ -33,7 +33,7 @@ func (m *Machine) observe(ev Event) bool {
 	case Reconfigured:
 		ev.applyTo(&m.cfg)
 		m.relistPeers(ev)
-		if m.role == Speaker && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
+		if m.role == Primary && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
 			// The data path changes its mode and tolerances only between two epochs.
 			m.requestCheckpoint(reasonManual)
 		} else if m.state == Solo && !m.clock.isSet(timerRetry) {

@@ -69,7 +69,7 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 		if m.qemu.poweredOff.QEMU == ev.QEMU {
 			m.finishPowerOff() // the state's handler gets QEMUDied as well
 		}
-		if !m.clock.isSet(timerGrace) || m.role != Speaker {
+		if !m.clock.isSet(timerGrace) || m.role != Primary {
 			return true
 		}
 		// The VM was asked to shut down, so this is its planned end, whatever QEMU reported.
@@ -81,7 +81,7 @@ func (m *Machine) observeQEMUEvent(ev Event) bool {
 	case QEMUMigration:
 		m.followMigration(ev)
 	case VMSuspended:
-		if m.role == Speaker {
+		if m.role == Primary {
 			m.noteHalt(suspendedToRAM)
 		}
 	case VMWoken:

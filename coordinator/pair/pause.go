@@ -24,7 +24,7 @@ import "time"
 // askPause handles a request to pause the VM. It returns why it cannot, or "".
 func (m *Machine) askPause(a Ask) string {
 	switch {
-	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		switch {
 		case m.clock.isSet(timerGrace):
 			return beingShutDown
@@ -42,7 +42,7 @@ func (m *Machine) askPause(a Ask) string {
 			m.qemu.keepPaused = true
 			m.pauseNow()
 		}
-	case m.role != Speaker && m.requests.forward(a):
+	case m.role != Primary && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
 		return m.explainBusy()
@@ -55,7 +55,7 @@ func (m *Machine) askPause(a Ask) string {
 func (m *Machine) pauseNow() {
 	// A copy, a checkpoint, a planned change of roles and the end of COLO after a broken session
 	// (unusable) may all resume the VM.
-	if m.qemu.keepPaused && !m.qemu.paused && m.qemu.pausing == 0 && m.role == Speaker && m.unusable == "" &&
+	if m.qemu.keepPaused && !m.qemu.paused && m.qemu.pausing == 0 && m.role == Primary && m.unusable == "" &&
 		(m.state == Solo || m.state == Protected && m.planner.step == planNone) {
 		m.qemu.pausing = m.out.newOp()
 		m.out.emit(PauseVM{Op: m.qemu.pausing})
@@ -79,7 +79,7 @@ func (m *Machine) handlePauseResult(ev VMPaused) {
 // askCont handles a request to resume the VM. It returns why it cannot, or "".
 func (m *Machine) askCont(a Ask) string {
 	switch {
-	case m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.qemu.keepPaused = false
 		if m.qemu.pausing == 0 {
 			m.requests.answer(OpPause, "the VM is being resumed")
@@ -91,7 +91,7 @@ func (m *Machine) askCont(a Ask) string {
 		}
 		m.requests.add(a)
 		m.qemu.resume()
-	case m.role != Speaker && m.requests.forward(a):
+	case m.role != Primary && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
 		return m.explainBusy()
@@ -122,7 +122,7 @@ func (m *Machine) resumed() {
 	// not.
 	m.qemu.keepPaused = m.qemu.keepPaused && m.syncing.mayPauseVM()
 	switch {
-	case m.role != Speaker:
+	case m.role != Primary:
 	case m.state == Protected || m.state == Checkpointing:
 		m.requestCheckpoint("paused")
 	case m.state == Solo && !m.clock.isSet(timerRetry):
@@ -143,14 +143,14 @@ func (m *Machine) HeldStill() bool { return m.qemu.keepPaused }
 // askReboot handles a request to reset the VM. It returns why it cannot, or "".
 func (m *Machine) askReboot(a Ask) string {
 	switch {
-	case m.role == Speaker && m.qemu.id != 0 && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Primary && m.qemu.id != 0 && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.requests.add(a)
 		m.crash.reboots = nil // an operator has stepped in, so earlier reboots no longer count
 		if m.qemu.resetting == 0 {
 			m.qemu.resetting = m.out.newOp()
 			m.out.emit(ResetVM{Op: m.qemu.resetting})
 		}
-	case m.role != Speaker && m.requests.forward(a):
+	case m.role != Primary && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
 		return m.explainBusy()
@@ -162,7 +162,7 @@ func (m *Machine) askReboot(a Ask) string {
 // is not reset with the primary, and follows only through that checkpoint.
 func (m *Machine) checkpointAfterReset() {
 	switch {
-	case m.role != Speaker:
+	case m.role != Primary:
 	case m.state == Protected || m.state == Checkpointing:
 		m.requestCheckpoint(reasonReset)
 	case m.state == Syncing && m.syncing.step >= syncArming:
@@ -179,7 +179,7 @@ func (m *Machine) followMigration(ev QEMUMigration) {
 	switch ev.Status {
 	case "completed":
 		m.qemu.migrating = false
-		if m.role == Speaker || m.state == Idle {
+		if m.role == Primary || m.state == Idle {
 			m.stopAfterMigration()
 		}
 	case "failed", "cancelled", "none":
@@ -197,7 +197,7 @@ func (m *Machine) followMigration(ev QEMUMigration) {
 		m.qemu.migrating = true
 		m.wish.cancel()
 		m.out.warn(away + "; it is not protected meanwhile")
-		if m.state == Syncing && m.role == Speaker && m.syncing.step < syncRecording {
+		if m.state == Syncing && m.role == Primary && m.syncing.step < syncRecording {
 			m.syncing.abort(away)
 		}
 	}
@@ -229,7 +229,7 @@ const offWait = 10 * time.Second
 func (m *Machine) awaitReset(ev VMShutdown) bool {
 	// It is no reboot if QEMU ends, if nobody wanted the power-off, if this is not the primary, or
 	// if colod is shutting the VM down. A second power-off without a reset is none either.
-	if !ev.Stays || !ev.Planned || m.role != Speaker || m.clock.isSet(timerGrace) || m.qemu.poweredOff.QEMU == ev.QEMU {
+	if !ev.Stays || !ev.Planned || m.role != Primary || m.clock.isSet(timerGrace) || m.qemu.poweredOff.QEMU == ev.QEMU {
 		return false
 	}
 	m.qemu.poweredOff = ev
@@ -242,7 +242,7 @@ func (m *Machine) finishPowerOff() {
 	ev := m.qemu.poweredOff
 	m.qemu.poweredOff = VMShutdown{}
 	m.clock.clear(timerOff)
-	if m.role == Speaker {
+	if m.role == Primary {
 		m.handlePrimaryShutdown(ev)
 	}
 }

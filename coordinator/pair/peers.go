@@ -14,8 +14,8 @@ func (m *Machine) Partner() string {
 		return m.partner
 	case !m.owner.Record.Exists():
 		return ""
-	case m.owner.Record.Speaker != m.cfg.Self:
-		return m.owner.Record.Speaker
+	case m.owner.Record.Primary != m.cfg.Self:
+		return m.owner.Record.Primary
 	}
 	return m.owner.Record.Standby
 }

@@ -15,7 +15,7 @@ func standby(t *testing.T) *Machine {
 	m.Step(PeerUp{Peer: "a"})
 	m.Step(PeerUp{Peer: "c"})
 	m.Step(QEMUFound{Op: m.qemu.finding})
-	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 3, Speaker: "a"}})
+	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 3, Primary: "a"}})
 	m.Step(Muted{Op: m.path.muting})
 	if m.State() != Standby || !m.isReady() {
 		t.Fatalf("%s, %s", m.State(), m.Reason())
@@ -36,9 +36,9 @@ func sent[M Message](acts []Action) map[string]M {
 	return got
 }
 
-// TestPrepareOfAnotherThanTheSpeaker: a host that the record does not name as the primary gets no
+// TestPrepareOfAnotherThanThePrimary: a host that the record does not name as the primary gets no
 // secondary, however new a record it reports.
-func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
+func TestPrepareOfAnotherThanThePrimary(t *testing.T) {
 	m := standby(t)
 	acts := m.Step(Received{From: "c", Msg: Prepare{Session: "c-1", Generation: 3}})
 	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Standby {
@@ -48,7 +48,7 @@ func TestPrepareOfAnotherThanTheSpeaker(t *testing.T) {
 	if len(sent[Refused](acts)) != 0 || m.State() != Standby {
 		t.Fatalf("a newer generation is to be looked at: %v", acts)
 	}
-	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 4, Speaker: "a", Standby: "d"}})
+	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 4, Primary: "a", Standby: "d"}})
 	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Standby {
 		t.Fatalf("the record does not name it: %v", acts)
 	}
@@ -86,8 +86,8 @@ func TestPrepareWithoutArbiter(t *testing.T) {
 // TestWishOfAnotherNode: the primary answers the host that has forwarded a request.
 func TestWishOfAnotherNode(t *testing.T) {
 	m := standby(t)
-	acts := m.Step(Ask{ID: 7, Op: OpMigrate, Target: "c", Role: Speaker})
-	want := Request{Op: OpMigrate, Target: "c", Role: Speaker}
+	acts := m.Step(Ask{ID: 7, Op: OpMigrate, Target: "c", Role: Primary})
+	want := Request{Op: OpMigrate, Target: "c", Role: Primary}
 	if got := sent[Request](acts)["a"]; got != want {
 		t.Fatalf("%v", acts)
 	}

@@ -175,13 +175,13 @@ func (ps *peerSet) knowsNewerRecord() bool { return ps.newestGeneration() > ps.o
 
 // isServing reports whether a status is that of a primary whose output reaches clients.
 func (ps *peerSet) isServing(s Status) bool {
-	return s.Role == Speaker && s.State != Promoting && s.State != Claiming && s.Generation >= ps.owner.Record.Generation
+	return s.Role == Primary && s.State != Promoting && s.State != Claiming && s.Generation >= ps.owner.Record.Generation
 }
 
 // isPrimaryServing reports whether the primary that r names is connected, and serves clients under
 // the generation of r.
 func (ps *peerSet) isPrimaryServing(r witness.Record) bool {
-	s := ps.lastStatus(r.Speaker)
+	s := ps.lastStatus(r.Primary)
 	return s != nil && s.HasQEMU && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
 }
 
@@ -214,7 +214,7 @@ func (ps *peerSet) findHostWithQEMU() string {
 // findPrimary returns a connected host that runs the VM as the primary, or "".
 func (ps *peerSet) findPrimary() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.HasQEMU && s.Role == Speaker {
+		if s := ps.lastStatus(name); s != nil && s.HasQEMU && s.Role == Primary {
 			return name
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func newPeerSet() *peerSet {
 	owner := ownership.New("g", "a", identity.New(identity.Options{}))
 	owner.Arbiter = "x"
-	owner.Learn(witness.Record{Pair: "g", Generation: 5, Speaker: "a"})
+	owner.Learn(witness.Record{Pair: "g", Generation: 5, Primary: "a"})
 	ps := &peerSet{cfg: &Config{Self: "a", Identity: owner.Identity}, out: &outbox{}, clock: &clock{}, owner: &owner}
 	ps.ensure("b").up = true
 	return ps
@@ -28,10 +28,10 @@ func TestPeerSetReadsStatus(t *testing.T) {
 		ready, rival, newer, hasNoQEMU bool
 	}{
 		{name: "ready", status: Status{Arbiter: "x", State: Standby, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
-		{name: "newer primary", status: Status{Arbiter: "x", State: Solo, Role: Speaker, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
-		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Speaker, HasQEMU: true, Generation: 7}, newest: 7},
+		{name: "newer primary", status: Status{Arbiter: "x", State: Solo, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
+		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7},
 		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Standby, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
-		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Solo, Role: Speaker, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
+		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Solo, Role: Primary, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
 	} {
 		ps := newPeerSet()
 		ps.storeStatus("b", &c.status)

@@ -81,7 +81,7 @@ const reasonSwitch = "switchover"
 // "".
 func (m *Machine) askSwitchover(a Ask) string {
 	switch {
-	case m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
+	case m.role == Primary && (m.state == Protected || m.state == Checkpointing):
 		return m.planner.beginSwitchover(a, m.partner)
 	case m.requests.forward(a):
 		m.requests.addForwarded(a)
@@ -103,7 +103,7 @@ func (p *planner) beginSwitchover(a Ask, target string) string {
 		return why + "; --force moves the VM anyway"
 	}
 	m.requests.add(a)
-	p.plan = plan{op: a.Op, target: target, role: Speaker}
+	p.plan = plan{op: a.Op, target: target, role: Primary}
 	p.checkBothHosts()
 	return ""
 }
@@ -128,7 +128,7 @@ func (p *planner) beginFailover(a Ask) string {
 		return "the secondary is being dropped: " + m.remedy.dropWhy
 	}
 	m.requests.add(a)
-	p.plan = plan{op: OpFailover, target: m.partner, role: Speaker}
+	p.plan = plan{op: OpFailover, target: m.partner, role: Primary}
 	p.checkBothHosts()
 	return ""
 }
@@ -228,11 +228,11 @@ func (p *planner) explainObstacle() string {
 // askMigrate handles a request to give the host a.Target a role. That needs nothing, a switchover,
 // or a move to a third host. It returns why it cannot, or "".
 func (m *Machine) askMigrate(a Ask) string {
-	isServing := m.role == Speaker && (m.state == Protected || m.state == Checkpointing || m.state == Solo)
+	isServing := m.role == Primary && (m.state == Protected || m.state == Checkpointing || m.state == Solo)
 	switch {
 	case a.Target == "":
 		return "the host to migrate to is missing"
-	case !isServing && m.role != Speaker && m.requests.forward(a):
+	case !isServing && m.role != Primary && m.requests.forward(a):
 		m.requests.addForwarded(a)
 		return ""
 	case !isServing:
@@ -272,7 +272,7 @@ func (p *planner) beginMove(a Ask) string {
 	case targetHost != nil && !slices.Contains(m.peers.listReady(), a.Target) && !m.cfg.Outside:
 		return m.peers.explainNotReady(a.Target)
 	}
-	if why := m.explainUnreachable(a.Target, "--force"); why != "" && a.Role == Speaker && !a.Force {
+	if why := m.explainUnreachable(a.Target, "--force"); why != "" && a.Role == Primary && !a.Force {
 		return why
 	}
 	role := a.Role
@@ -329,7 +329,7 @@ func (p *planner) handleRead(ev RecordRead) {
 func (p *planner) dropSecondary() {
 	m := p.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, p.explainDrop())
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, p.explainDrop())
 	}
 }
 
@@ -358,7 +358,7 @@ func (p *planner) handleSwap(ev Swapped) {
 	m := p.m
 	// A lost swap is as good as a won one if the record names only this host, as after an earlier
 	// swap with an unknown outcome, and no late write can change that.
-	isDropRecorded := m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
+	isDropRecorded := m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
 	switch {
 	case ev.Outcome == SwapWon, ev.Outcome == SwapLost && isDropRecorded:
 		reason := p.explainDrop()
@@ -396,7 +396,7 @@ func (p *planner) syncTarget() {
 func (p *planner) continueProtected() {
 	switch {
 	case p.step != planSync:
-	case p.role == Speaker:
+	case p.role == Primary:
 		p.checkBothHosts()
 	default:
 		p.finish()
@@ -425,7 +425,7 @@ func (p *planner) handlePause(ev VMPaused) {
 	}
 	m.qemu.paused = true
 	p.step = planGive
-	m.become(Switching, Speaker, "hands over to host "+m.partner)
+	m.become(Switching, Primary, "hands over to host "+m.partner)
 	m.switching.requestTakeover()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)
 }
@@ -491,7 +491,7 @@ func (p *planner) followTransition(s State) {
 		}
 	case planGive:
 		// The target has taken over, so the switchover has succeeded.
-		if s == Fenced && m.owner.Record.Speaker == p.target && !m.owner.Record.Ended {
+		if s == Fenced && m.owner.Record.Primary == p.target && !m.owner.Record.Ended {
 			p.finish()
 			return
 		}

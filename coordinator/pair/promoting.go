@@ -67,7 +67,7 @@ func (m *Machine) toPromoting(stage promoteStage, how How, reason string) {
 	// The history of the disks notes that they get writes from now on that no other host has.
 	m.cfg.Identity.BeginAlone()
 	m.promoting.promotion, m.startRequested = promotion{how: how, why: reason}, false
-	m.become(Promoting, Speaker, reason)
+	m.become(Promoting, Primary, reason)
 	switch stage {
 	case promoteLaunch:
 		m.promoting.launchQEMU()
@@ -224,7 +224,7 @@ func (m *Machine) checkRecordUnprotected(ev RecordRead) {
 	switch {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
-	case m.owner.Record.Speaker != m.cfg.Self:
+	case m.owner.Record.Primary != m.cfg.Self:
 		m.toFenced("another host is the primary: " + m.owner.Record.String())
 	}
 }

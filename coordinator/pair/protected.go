@@ -31,7 +31,7 @@ func (m *Machine) toProtectedPrimary() {
 	m.choice.failures, m.choice.permanentErr, m.restarts, m.choice.restore = 0, "", 0, false
 	m.choice.forgive(m.partner)
 	m.choice.none, m.choice.restsUntil = false, min(m.choice.restsUntil, m.clock.now)
-	m.become(Protected, Speaker, "protected by host "+m.partner)
+	m.become(Protected, Primary, "protected by host "+m.partner)
 	m.peers.send(m.partner, Armed{Session: m.session, Record: m.owner.Record})
 	// This comes after Armed, because only a protected secondary accepts the planner's HandOver.
 	m.planner.continueProtected()
@@ -119,7 +119,7 @@ func (m *Machine) stepProtectedPrimary(ev Event) {
 		}
 	case RecordRead:
 		switch {
-		case (m.remedy.isDropping() || m.planner.step == planLetGo) && m.owner.Record.Speaker == m.cfg.Self:
+		case (m.remedy.isDropping() || m.planner.step == planLetGo) && m.owner.Record.Primary == m.cfg.Self:
 			// The read may show the record from before or after the swap that is under way.
 		case m.planner.step == planReach:
 			m.planner.handleRead(ev)
@@ -190,7 +190,7 @@ func (m *Machine) quitAsPrimary() {
 // checkRecordProtected calls handleChangedRecord unless the ownership record still names this host
 // as the primary and the session's other host as the secondary, and the VM has not ended.
 func (m *Machine) checkRecordProtected() {
-	if m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Standby != m.partner || m.owner.Record.Ended {
+	if m.owner.Record.Primary != m.cfg.Self || m.owner.Record.Standby != m.partner || m.owner.Record.Ended {
 		m.handleChangedRecord()
 	}
 }

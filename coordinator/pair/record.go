@@ -156,7 +156,7 @@ func (m *Machine) mayRewriteRecord() bool {
 // has not continued on the secondary's host. That host is connected, and has no QEMU.
 func (st *stoppedState) hasEndedLastCopy() bool {
 	m := st.m
-	return m.state == Stopped && st.record && m.owner.Record.Speaker == m.cfg.Self &&
+	return m.state == Stopped && st.record && m.owner.Record.Primary == m.cfg.Self &&
 		m.peers.hasNoQEMU(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
 }
 
@@ -168,7 +168,7 @@ func (m *Machine) reportStaleRecord() string {
 	}
 	where := "On the host that has the VM"
 	if !m.peers.knowsNewerRecord() {
-		where = "If host " + m.owner.Record.Speaker + " has the VM, run there"
+		where = "If host " + m.owner.Record.Primary + " has the VM, run there"
 	}
 	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the witness. %s: colod failover %s --force",
 		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)
@@ -191,14 +191,14 @@ func (m *Machine) ranUnderFormerArbiter() bool {
 // rewriteStaleRecord writes the newest record again if this host is the primary and the witness
 // holds a stale record.
 func (m *Machine) rewriteStaleRecord() {
-	serves := m.role == Speaker && (m.state == Solo || m.state == Protected || m.state == Checkpointing)
+	serves := m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing)
 	switch {
 	case !serves || m.owner.SwapOp != 0:
 	case m.owner.IsStale():
 		if m.owner.IsUsurped() {
 			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.Pair)})
 		}
-		m.swapRecord(witness.Record{Speaker: m.owner.Record.Speaker, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
+		m.swapRecord(witness.Record{Primary: m.owner.Record.Primary, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
 	case m.owner.RewriteRequested:
 		m.answerRewrite("there is nothing to force; " + m.state.Describe(m.reason))
 	}

@@ -32,8 +32,8 @@ import (
 
 // askRelease handles a request to release the VM. It returns why it cannot, or "".
 func (m *Machine) askRelease(a Ask) string {
-	if m.role != Speaker {
-		node := m.owner.Record.Speaker
+	if m.role != Primary {
+		node := m.owner.Record.Primary
 		if node == "" {
 			node = "the primary's host"
 		}
@@ -94,7 +94,7 @@ func (p *planner) handleUnbind(ev Unbound) {
 func (p *planner) recordRelease() {
 	m := p.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the VM keeps running without colod")
+		m.swapRecord(witness.Record{Primary: m.cfg.Self, Ended: true}, ReleasedOn(m.cfg.Self)+" by an operator: the VM keeps running without colod")
 	}
 }
 
@@ -115,7 +115,7 @@ func (p *planner) handleReleaseEvent(ev Event) bool {
 			m.clock.set(timerSwitch, m.cfg.RecordPoll)
 		case ev.Outcome == SwapFailed:
 			p.abortRelease("the ownership record cannot be written: " + ev.Err)
-		case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended:
+		case m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended:
 			// The swap was lost, but the record still names only this host, so try again.
 			p.recordRelease()
 		default:
@@ -148,4 +148,4 @@ func ReleasedOn(node string) string { return ownership.FormatReleased(node) }
 
 // IsReleased reports whether the ownership record says that the VM was released on its primary's
 // host, where it may still run without colod.
-func IsReleased(r witness.Record) bool { return r.Ended && ownership.IsReleasedOn(r.Reason, r.Speaker) }
+func IsReleased(r witness.Record) bool { return r.Ended && ownership.IsReleasedOn(r.Reason, r.Primary) }

@@ -12,7 +12,7 @@ import (
 func TestStartOfReleased(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		speaker string
+		primary string
 		reason  string
 		force   bool
 		refused bool
@@ -24,7 +24,7 @@ func TestStartOfReleased(t *testing.T) {
 	} {
 		m := New(Config{Pair: "g", Self: "b", Peers: []string{"a"}})
 		m.state, m.stopped.settled = Stopped, true
-		m.owner.Record = witness.Record{Pair: "g", Generation: 4, Speaker: c.speaker, Ended: true, Reason: c.reason}
+		m.owner.Record = witness.Record{Pair: "g", Generation: 4, Primary: c.primary, Ended: true, Reason: c.reason}
 		why := m.stopped.startVM(Ask{ID: 1, Op: OpStart, Force: c.force})
 		if c.refused != strings.Contains(why, "--force") || !c.refused && why != "" {
 			t.Errorf("released %s: %q", c.name, why)

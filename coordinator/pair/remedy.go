@@ -95,7 +95,7 @@ func (r *remedy) dropSecondary(why string) {
 func (r *remedy) writeRecord() {
 	m := r.m
 	if m.owner.SwapOp == 0 {
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, r.dropWhy)
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, r.dropWhy)
 	}
 	m.clock.set(timerRemedy, m.cfg.RecordPoll)
 }
@@ -174,7 +174,7 @@ func (r *remedy) leave() {
 	m, offer := r.m, r.offer
 	m.out.emit(HoldAll{}) // this copy may still run while the other host takes over
 	m.out.emit(CutSession{Session: m.session})
-	m.become(Switching, Speaker, offer.reason+"; host "+m.partner+" is to take over")
+	m.become(Switching, Primary, offer.reason+"; host "+m.partner+" is to take over")
 	m.switching.fault = clip(offer.tell)
 	m.switching.requestTakeover()
 	m.clock.set(timerPoll, m.cfg.RecordPoll)

@@ -33,7 +33,7 @@ func TestTakeoverAfterAFailedWrite(t *testing.T) {
 		s := newStory(t)
 		s.play("protected")
 		s.play(lines...)
-		if s.play("pass 2s"); s.node("b").m.Role() != Speaker {
+		if s.play("pass 2s"); s.node("b").m.Role() != Primary {
 			t.Errorf("%s: the VM stays on the failed disk: %s", name, s.node("a").m.Reason())
 		}
 	}
@@ -65,7 +65,7 @@ func TestOfferComesBeforeADrop(t *testing.T) {
 	for _, line := range []string{"event a HeldBack By=disk", "event a Quit"} {
 		s := newStory(t)
 		s.play("protected", "hold b ReadRecord", "event a QEMUHung", "settle", line, "settle", "go b", "pass 2s")
-		if s.node("b").m.Role() != Speaker {
+		if s.node("b").m.Role() != Primary {
 			t.Errorf("%s: the VM stays on the failed disk: %s", line, s.node("a").m.Reason())
 		}
 	}
@@ -84,7 +84,7 @@ func TestNoTakeoverInASharedStall(t *testing.T) {
 		s := newStory(t)
 		s.play("protected", "event a SharedStall On=true", "event a Diverged", "settle")
 		s.play(c.lines...)
-		if s.play("pass 2s"); s.node(c.primary).m.Role() != Speaker || !s.node(c.primary).m.HasQEMU() {
+		if s.play("pass 2s"); s.node(c.primary).m.Role() != Primary || !s.node(c.primary).m.HasQEMU() {
 			t.Errorf("%s: the VM does not run on host %s:\n%s", name, c.primary, s.out.String())
 		}
 	}

@@ -35,7 +35,7 @@ func (q *requestQueue) add(a Ask) {
 
 // forward sends a request to the primary. It reports whether that was possible.
 func (q *requestQueue) forward(a Ask) bool {
-	to := q.owner.Record.Speaker
+	to := q.owner.Record.Primary
 	if to == q.cfg.Self || !q.peers.isUp(to) || a.from != "" {
 		return false
 	}
@@ -62,7 +62,7 @@ func (q *requestQueue) send(to string, a Ask) {
 
 // addForwarded keeps a forwarded request until the primary replies.
 func (q *requestQueue) addForwarded(a Ask) {
-	a.to = q.owner.Record.Speaker
+	a.to = q.owner.Record.Primary
 	q.add(a)
 }
 
@@ -153,7 +153,7 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 		q.answer(OpSwitchover, "")
 	case s == Solo: // the VM has stayed here
 		q.answer(OpFailover, why)
-	case s == Standby && q.owner.Record.Speaker != q.cfg.Self: // the other host has taken over
+	case s == Standby && q.owner.Record.Primary != q.cfg.Self: // the other host has taken over
 		q.answer(OpFailover, "")
 	}
 }
@@ -175,13 +175,13 @@ func (q *requestQueue) failForwarded(node string, role Role) {
 // refuseStops refuses the requests to shut the VM down here, if the VM has moved to another host.
 // It reports whether there were any.
 func (q *requestQueue) refuseStops() (refused bool) {
-	if !q.owner.Known || q.owner.Record.Ended || q.owner.Record.Speaker == q.cfg.Self {
+	if !q.owner.Known || q.owner.Record.Ended || q.owner.Record.Primary == q.cfg.Self {
 		return false
 	}
 	kept := q.pending[:0]
 	for _, a := range q.pending {
 		if a.to == "" && (a.Op == OpStop || a.Op == OpDelete) {
-			q.reply(a, "not stopped: the VM moved to host "+q.owner.Record.Speaker+" meanwhile and keeps running there; repeat the command")
+			q.reply(a, "not stopped: the VM moved to host "+q.owner.Record.Primary+" meanwhile and keeps running there; repeat the command")
 			refused = true
 		} else {
 			kept = append(kept, a)

@@ -14,7 +14,7 @@ const savingMemory = "the VM's memory is being saved for a snapshot; wait until 
 func (m *Machine) setSaving(on bool) {
 	m.saving = on
 	switch {
-	case on && m.role == Speaker && (m.state == Protected || m.state == Checkpointing):
+	case on && m.role == Primary && (m.state == Protected || m.state == Checkpointing):
 		m.choice.restore = true
 	case !on && m.state == Solo && !m.clock.isSet(timerRetry):
 		m.protectAgain()

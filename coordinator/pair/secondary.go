@@ -109,7 +109,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			}
 		case m.owner.Record.Ended:
 			m.toStopped(m.owner.Record.Reason, stopEnd)
-		case m.owner.Record.Speaker != m.partner || m.owner.Record.Standby != m.cfg.Self:
+		case m.owner.Record.Primary != m.partner || m.owner.Record.Standby != m.cfg.Self:
 			m.toFenced("the ownership record no longer names this host: " + m.owner.Record.String())
 		case st.isChosen:
 			st.isChosen = false

@@ -67,14 +67,14 @@ func (s *selection) begin(a Ask) string {
 	case s.step != selectNone: // this request shares the answer of the choice under way
 	case !m.cfg.Identity.NeedsChoice():
 		return "there is nothing to choose: the disks of host " + m.cfg.Self + " have not parted from those of another host"
-	case m.qemu.id != 0 && m.role == Speaker: // the VM runs from the chosen disks already
+	case m.qemu.id != 0 && m.role == Primary: // the VM runs from the chosen disks already
 		m.requests.add(a)
 		s.finish("")
 		return ""
 	case m.qemu.id != 0 && m.state != Protected && m.state != Checkpointing:
 		return m.explainBusy()
 	case m.qemu.id != 0:
-		return "host " + m.cfg.Self + " has the same disks as host " + m.owner.Record.Speaker + ", which runs the VM: choose that host"
+		return "host " + m.cfg.Self + " has the same disks as host " + m.owner.Record.Primary + ", which runs the VM: choose that host"
 	case m.disks.Judge().Useless: // refuse before the VM is shut down for unusable disks
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
 	case m.hold.settings != "" && !m.hold.overruled:
@@ -100,7 +100,7 @@ func (s *selection) begin(a Ask) string {
 // isPrimaryOutside reports whether the VM runs, on any host but the given one.
 func (m *Machine) isPrimaryOutside(host string) bool {
 	primary := m.peers.findPrimary()
-	return m.role == Speaker || primary != "" && primary != host
+	return m.role == Primary || primary != "" && primary != host
 }
 
 // startHere forces a start of the VM from the disks here, even against a stale ownership record.
@@ -158,7 +158,7 @@ func (s *selection) finish(err string) {
 	if err != "" && m.wish.isChosen() {
 		err += "; colod keeps trying, and starts the VM from its present disks if that fails: see colod status"
 	}
-	if err == "" && (m.role != Speaker || m.qemu.id == 0) {
+	if err == "" && (m.role != Primary || m.qemu.id == 0) {
 		err = "the VM does not run on host " + m.cfg.Self + ": " + m.reason
 	}
 	m.requests.answerMatching(func(a Ask) bool { return a.Op == identity.OpChoose && a.Target == m.cfg.Self }, err)

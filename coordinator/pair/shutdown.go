@@ -104,11 +104,11 @@ func (s *shutdown) isPrimary() bool {
 	m := s.m
 	switch m.state {
 	case Solo, Syncing, Protected, Checkpointing, Promoting:
-		return m.role == Speaker
+		return m.role == Primary
 	case Claiming:
 		// Nor may a primary that is taking a switchover back (still), because the other host may
 		// have won.
-		return m.role == Speaker && m.qemu.isActive() && !m.claiming.still && m.owner.Record.Speaker == m.cfg.Self
+		return m.role == Primary && m.qemu.isActive() && !m.claiming.still && m.owner.Record.Primary == m.cfg.Self
 	}
 	return false
 }
@@ -147,7 +147,7 @@ func (s *shutdown) advance() {
 		m.clock.clear(timerPress)
 		return
 	}
-	if m.role != Speaker && !m.handover.down {
+	if m.role != Primary && !m.handover.down {
 		// The VM has moved to another host. If the VM comes back, this timer must not kill it.
 		m.clock.clear(timerGrace)
 		m.clock.clear(timerPress)

@@ -108,7 +108,7 @@ func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 	if killed := FindKill(record.Reason) != ""; killed != (c.pressed != "" && !obeys) {
 		t.Errorf("the record says %q", record.Reason)
 	}
-	if deleted := s.node(record.Speaker).m.Deleted(); deleted != (op == OpDelete) {
+	if deleted := s.node(record.Primary).m.Deleted(); deleted != (op == OpDelete) {
 		t.Errorf("deleted is %v", deleted)
 	}
 }
@@ -164,7 +164,7 @@ func TestGraceEndsWithTheRole(t *testing.T) {
 	s := newStory(t)
 	shown := s.tell("protected; event a Ask Op=stop Grace=1m; settle; cut; lose b; settle; lose a; settle; heal; pass 5s;" +
 		"event b QEMUDied Reason=killed; pass 2m")
-	if m := s.node("a").m; m.Role() != Speaker || s.recs[""].Ended {
+	if m := s.node("a").m; m.Role() != Primary || s.recs[""].Ended {
 		t.Errorf("a is %s:\n%s", m.State(), shown)
 	}
 }

@@ -45,9 +45,9 @@ func (m *Machine) handleHeldBack(ev HeldBack) {
 		// The primary decides by how long the VM waits. It uses this message only to name the slow
 		// part.
 		m.peers.send(m.partner, COLOBroken{Session: m.session, Reason: clip(ev.Reason), Hung: true, Cause: CauseSlowPart})
-	case m.role == Speaker && !isProtected:
+	case m.role == Primary && !isProtected:
 		m.postponeCopy(ev.Reason)
-	case m.role == Speaker && ev.IsOvertaken:
+	case m.role == Primary && ev.IsOvertaken:
 		m.leaveSickHost(ev.Reason)
 	}
 }
@@ -93,7 +93,7 @@ func (m *Machine) dropSickSecondary(ev HeldBack) {
 	isProtected := m.state == Protected || m.state == Checkpointing
 	// Only a primary acts, and only if it has a secondary that is not being given up yet, or a copy
 	// that can still be ended.
-	if m.role != Speaker || m.remedy.isDropping() || !isProtected && !m.syncing.mayAbort() {
+	if m.role != Primary || m.remedy.isDropping() || !isProtected && !m.syncing.mayAbort() {
 		return
 	}
 	part, how := "QEMU on host "+m.partner, ev.Reason

@@ -24,7 +24,7 @@ import "time"
 // toSolo enters Solo: the VM runs here unprotected.
 func (m *Machine) toSolo(reason string) {
 	m.soloAt = m.clock.now
-	m.become(Solo, Speaker, reason)
+	m.become(Solo, Primary, reason)
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 	m.scheduleRecordPoll()
 	m.answerForce()

@@ -34,7 +34,7 @@ func (m *Machine) toStandby(reason string) {
 	m.waive()
 	m.cutSession()
 	m.become(Standby, NoRole, reason)
-	m.standby.runsOn = m.owner.Record.Speaker
+	m.standby.runsOn = m.owner.Record.Primary
 	if !m.path.muted {
 		m.mute()
 	}
@@ -79,7 +79,7 @@ func (st *standbyState) followRecord() {
 	m := st.m
 	switch {
 	case !m.owner.Known || m.quit:
-	case !m.owner.Record.Exists() && m.cfg.First, m.owner.Record.Exists() && !m.owner.Record.Ended && m.owner.Record.Speaker == m.cfg.Self:
+	case !m.owner.Record.Exists() && m.cfg.First, m.owner.Record.Exists() && !m.owner.Record.Ended && m.owner.Record.Primary == m.cfg.Self:
 		// This host is to write the first record, or the record names it as the primary of a VM
 		// that has not ended. Idle decides how the VM starts.
 		m.become(Idle, NoRole, "the ownership record names this host as the primary")
@@ -87,8 +87,8 @@ func (st *standbyState) followRecord() {
 		m.idle.chooseState()
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopKeep)
-	case m.owner.Record.Speaker != st.runsOn: // the state's reason names an earlier primary
-		st.runsOn = m.owner.Record.Speaker
+	case m.owner.Record.Primary != st.runsOn: // the state's reason names an earlier primary
+		st.runsOn = m.owner.Record.Primary
 		m.replaceReason("the VM runs on host " + st.runsOn)
 	}
 }
@@ -177,7 +177,7 @@ func (st *standbyState) answerOffer() {
 		m.readRecord()
 	case p.Generation < m.owner.Record.Generation:
 		refuse("the request is older than the ownership record")
-	case from != m.owner.Record.Speaker:
+	case from != m.owner.Record.Primary:
 		refuse("the ownership record does not name host " + from + " as the primary: " + m.owner.Record.String())
 		m.rereadRecord()
 	case m.cfg.Identity.CheckSource(from) != "": // the disks here must not be overwritten
@@ -206,7 +206,7 @@ func (st *standbyState) watchPrimary() {
 	if m.quit || !m.owner.Record.Exists() || m.qemu.id != 0 || m.explainHeldStart() != "" && m.explainHeldStart() != m.hold.explain() && m.disks.Judge().Lost == "" {
 		return
 	}
-	primary, s := m.owner.Record.Speaker, m.peers.lastStatus(m.owner.Record.Speaker)
+	primary, s := m.owner.Record.Primary, m.peers.lastStatus(m.owner.Record.Primary)
 	primaryLacksDisks := s != nil && s.Images != "" && !s.HasQEMU
 	verdict := m.disks.WatchPrimary(m.clock.now, m.peers.isUp(primary), primaryLacksDisks)
 	if why := m.hold.explain(); why != "" && (verdict == coldstart.StartNow || verdict == coldstart.StartOverdue) {

@@ -63,13 +63,13 @@ type Role uint8
 // The roles.
 const (
 	NoRole    Role = iota // no QEMU, or none that has a role
-	Speaker               // the primary, whose output reaches clients
+	Primary               // the primary, whose output reaches clients
 	Secondary             // the copy that follows the primary
 )
 
 func (r Role) String() string {
 	switch r {
-	case Speaker:
+	case Primary:
 		return "speaker"
 	case Secondary:
 		return "secondary"

@@ -54,7 +54,7 @@ func TestPrimaryChoosesNoPartedHost(t *testing.T) {
 func TestSecondaryRefusesAPartedSource(t *testing.T) {
 	for head, want := range map[identity.Epoch]State{"1.x": Syncing, "1.y": Standby} {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Identity: trackHistory("a", "1.x")})
-		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Speaker: "b"})
+		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Primary: "b"})
 		m.toStandby("")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3, Identity: trackHistory("b", head).Report()}})
@@ -120,7 +120,7 @@ func TestSecondaryThatClaimsWaivesNothing(t *testing.T) {
 func (s *story) markByNamesake() {
 	other := identity.New(identity.Options{Pair: "g", Self: identity.Machine{Name: "a", Installation: "other"}, Run: 1, HasDisks: true})
 	other.Observe(identity.Record(s.recs[""]))
-	r := witness.Record{Pair: "g", Generation: s.recs[""].Generation + 1, Speaker: "a"}
+	r := witness.Record{Pair: "g", Generation: s.recs[""].Generation + 1, Primary: "a"}
 	r.Reason = other.Stamp(identity.Record(r), identity.Write{Overrules: true})
 	s.recs[""] = r
 }
@@ -228,7 +228,7 @@ func TestUnknownSwapBlocksRunningAlone(t *testing.T) {
 		s := newStory(t)
 		s.play("start a", "pass 5s")
 		m := s.node("a").m
-		m.swapRecord(witness.Record{Speaker: "a", Standby: "b"}, "")
+		m.swapRecord(witness.Record{Primary: "a", Standby: "b"}, "")
 		m.observeSwap(Swapped{Op: m.owner.SwapOp, Outcome: outcome})
 		if m.owner.FinishRead(s.recs[""]); m.owner.MayRunAlone() != may {
 			t.Errorf("after the outcome %v, the VM may run alone: %v", outcome, !may)

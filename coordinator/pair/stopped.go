@@ -73,7 +73,7 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 		}
 		m.cfg.Identity.End() // notes the shutdown in the history of the disks
 	}
-	if m.role == Speaker && m.session != "" && m.qemu.id != 0 {
+	if m.role == Primary && m.session != "" && m.qemu.id != 0 {
 		m.out.emit(HoldAll{}) // after the cut, the VM confirms writes that the other host lacks
 	}
 	m.cutSession()
@@ -102,12 +102,12 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 // VM. It waits until no output can leave this host.
 func (st *stoppedState) recordEnd() {
 	m := st.m
-	if r := m.owner.Record; r.Exists() && !r.Ended && r.Speaker != m.cfg.Self && r.Standby != m.cfg.Self {
+	if r := m.owner.Record; r.Exists() && !r.Ended && r.Primary != m.cfg.Self && r.Standby != m.cfg.Self {
 		return // the VM has moved to another host, and still runs there: see reconcileRecord
 	}
 	// After a failed swap (MustReread), the next poll has to show the record first.
 	if st.record && m.owner.SwapOp == 0 && !m.owner.MustReread && st.isOutputBlocked() {
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
+		m.swapRecord(witness.Record{Primary: m.cfg.Self, Ended: true}, m.wish.markEnd(m.reason))
 	}
 }
 
@@ -196,8 +196,8 @@ func (st *stoppedState) handleSwap(ev Swapped) {
 	case m.owner.Record.Ended:
 		// The other host has recorded the VM's end meanwhile. The start is meant to undo that end,
 		// so the swap is repeated.
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "started by an operator")
-	case m.owner.Record.Speaker == m.cfg.Self:
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, "started by an operator")
+	case m.owner.Record.Primary == m.cfg.Self:
 		st.starting = false
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
 	default:
@@ -215,7 +215,7 @@ func (st *stoppedState) handleRead(ev RecordRead) {
 	}
 	if st.starting {
 		st.starting = false
-		if m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended {
+		if m.owner.Record.Primary == m.cfg.Self && !m.owner.Record.Ended {
 			m.toPromoting(promoteLaunch, Alone, "started by an operator")
 			return
 		}
@@ -231,19 +231,19 @@ func (st *stoppedState) reconcileRecord() {
 	switch {
 	case m.owner.Record.Ended && st.deleting && !m.owner.IsDeleted():
 		st.recordEnd()
-	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Speaker != m.cfg.Self && m.qemu.id == 0 && m.qemu.ending == 0:
+	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Primary != m.cfg.Self && m.qemu.id == 0 && m.qemu.ending == 0:
 		// The record is at least two writes further, so another host has started and ended the VM
 		// since. The disks here are older now. The change of state causes that to be noted.
-		m.toStandby("the VM has run on host " + m.owner.Record.Speaker + " since it was stopped here")
+		m.toStandby("the VM has run on host " + m.owner.Record.Primary + " since it was stopped here")
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
-	case m.owner.Record.Speaker != m.cfg.Self && m.owner.Record.Exists():
+	case m.owner.Record.Primary != m.cfg.Self && m.owner.Record.Exists():
 		st.record = false
 		if m.qemu.id == 0 && m.qemu.ending == 0 {
-			m.toStandby("the VM runs on host " + m.owner.Record.Speaker)
+			m.toStandby("the VM runs on host " + m.owner.Record.Primary)
 		}
 	default:
-		if st.await && m.owner.Record.Speaker == m.cfg.Self {
+		if st.await && m.owner.Record.Primary == m.cfg.Self {
 			// The other host cannot record the end, so this host does.
 			st.await, st.record = false, true
 		}
@@ -288,7 +288,7 @@ func (st *stoppedState) startVM(a Ask) string {
 	case m.owner.IsDeleted() && !a.On:
 		return "the VM was deleted; start it with --create to create it again"
 	case m.owner.ReleasedBy() != "" && !m.owner.IsReleasedHere() && !a.Force:
-		return "host " + m.owner.Record.Speaker + " has released the VM, which may still run there without colod. A start here would make a second one; " +
+		return "host " + m.owner.Record.Primary + " has released the VM, which may still run there without colod. A start here would make a second one; " +
 			"take it back there (colod adopt), or, if it has ended, start the VM there, or here with --force"
 	case m.wish.refuseStart(a) != "":
 		return m.wish.refuseStart(a)
@@ -296,7 +296,7 @@ func (st *stoppedState) startVM(a Ask) string {
 		return "the VM is still being stopped; try again"
 	case m.checkLocalImages(a) != "":
 		return m.checkLocalImages(a)
-	case m.owner.Record.Speaker == m.cfg.Self && !m.owner.Record.Ended:
+	case m.owner.Record.Primary == m.cfg.Self && !m.owner.Record.Ended:
 		// No end was recorded, as when QEMU kept dying, so the record needs no change.
 		m.restarts = 0
 		m.toPromoting(promoteLaunch, Alone, "started by an operator")
@@ -306,7 +306,7 @@ func (st *stoppedState) startVM(a Ask) string {
 		m.restarts = 0
 		st.starting, st.settled, st.wished, st.restart = true, false, a.Wished, ""
 		st.forgot, st.deleting = false, false
-		m.swapRecord(witness.Record{Speaker: m.cfg.Self}, "started by an operator")
+		m.swapRecord(witness.Record{Primary: m.cfg.Self}, "started by an operator")
 	}
 	return ""
 }

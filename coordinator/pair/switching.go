@@ -38,7 +38,7 @@ func (st *switchingState) handleEvent(ev Event) {
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Status:
-			if m.owner.Record.Speaker == ev.From && m.peers.isServing(msg) {
+			if m.owner.Record.Primary == ev.From && m.peers.isServing(msg) {
 				m.toFenced("the VM runs on host " + ev.From)
 			}
 		case PeerQEMUDied:
@@ -107,17 +107,17 @@ func (st *switchingState) followRecord() {
 	switch {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
-	case m.owner.Record.Speaker == m.cfg.Self && m.owner.Record.Standby == "":
+	case m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Standby == "":
 		m.qemu.resumeWhenFreed = true
 		reason := "host " + m.partner + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
 		m.cutSession()
 		m.toPromoting(promoteFree, Released, reason)
-	case m.owner.Record.Speaker == m.cfg.Self:
+	case m.owner.Record.Primary == m.cfg.Self:
 		// The other host has not won the record yet.
-	case m.owner.Record.Speaker != m.partner || !m.peers.isUp(m.partner) && !m.hasHandedOverQEMU():
+	case m.owner.Record.Primary != m.partner || !m.peers.isUp(m.partner) && !m.hasHandedOverQEMU():
 		// A third host is the primary. Or the other host has won and is lost, and this host has no
 		// handed-over QEMU to keep.
-		m.toFenced("the VM runs on host " + m.owner.Record.Speaker)
+		m.toFenced("the VM runs on host " + m.owner.Record.Primary)
 	case !m.peers.isUp(m.partner):
 		// The other host has won and is lost, perhaps before it served clients (kept.go).
 		m.keepHandedOverQEMU()
@@ -139,8 +139,8 @@ func (st *switchingState) takeBack(reason string) {
 		m.keepHandedOverQEMU()
 		return
 	}
-	if m.owner.Record.Speaker != m.cfg.Self {
-		m.toFenced("host " + m.owner.Record.Speaker + " is the primary now; " + reason)
+	if m.owner.Record.Primary != m.cfg.Self {
+		m.toFenced("host " + m.owner.Record.Primary + " is the primary now; " + reason)
 		return
 	}
 	m.qemu.resumeWhenFreed = true

@@ -89,7 +89,7 @@ func (m *Machine) toSyncing(node, reason string) {
 	m.session, m.partner = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
 	m.syncing.beginStage(syncPreparing)
 	m.ckpt.reset()
-	m.become(Syncing, Speaker, reason)
+	m.become(Syncing, Primary, reason)
 	m.syncing.requestSecondary()
 	m.clock.set(timerPhase, m.cfg.StepTimeout)
 }
@@ -300,7 +300,7 @@ func (st *syncingState) recordSecondary() {
 	if st.why != "" {
 		reason += ": " + st.why
 	}
-	m.swapRecord(witness.Record{Speaker: m.cfg.Self, Standby: m.partner}, reason)
+	m.swapRecord(witness.Record{Primary: m.cfg.Self, Standby: m.partner}, reason)
 }
 
 // handleSwap handles the outcome of recordSecondary.
@@ -324,7 +324,7 @@ func (st *syncingState) handleSwap(ev Swapped) {
 func (st *syncingState) handleRead(ev RecordRead) {
 	m := st.m
 	switch {
-	case m.owner.Record.Speaker != m.cfg.Self || m.owner.Record.Ended:
+	case m.owner.Record.Primary != m.cfg.Self || m.owner.Record.Ended:
 		m.handleChangedRecord()
 	case st.step != syncRecording || !st.reread:
 		// No swap waits for this read.
@@ -356,7 +356,7 @@ func (m *Machine) handleChangedRecord() {
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 		return
 	}
-	if m.owner.Record.Speaker == m.cfg.Self {
+	if m.owner.Record.Primary == m.cfg.Self {
 		// An earlier colod on this host has written the record. Claim it as it is now.
 		m.toClaiming(claim{how: Released}, "the ownership record was changed: "+m.owner.Record.String())
 		return

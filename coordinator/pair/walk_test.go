@@ -28,7 +28,7 @@ func newWalker(t *testing.T, seed uint64) *walker {
 		Outside: seed%7 == 0, Fencing: seed%4 == 0, FencingRequired: seed%8 == 0, IdleInterval: 2 * time.Second, RebootCrashed: seed%2 == 0,
 	})
 	if seed%3 == 0 {
-		w.recs[""] = witness.Record{Pair: "g", Generation: 1, Speaker: "b"}
+		w.recs[""] = witness.Record{Pair: "g", Generation: 1, Primary: "b"}
 	}
 	return w
 }
@@ -72,14 +72,14 @@ func (w *walker) hear(a Send) {
 			w.happens(Received{From: a.To, Msg: Prepared{Session: msg.Session}})
 		} else if rec.Standby == a.To && w.rnd.IntN(3) != 0 {
 			w.record(a.To, "")
-			w.happens(Received{From: a.To, Msg: Status{State: Solo, Role: Speaker, HasQEMU: true, Generation: rec.Generation + 1}})
+			w.happens(Received{From: a.To, Msg: Status{State: Solo, Role: Primary, HasQEMU: true, Generation: rec.Generation + 1}})
 		}
 	}
 }
 
 // record is written by another host.
-func (w *walker) record(speaker, standby string) {
-	w.recs[""] = witness.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Speaker: speaker, Standby: standby}
+func (w *walker) record(primary, standby string) {
+	w.recs[""] = witness.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Primary: primary, Standby: standby}
 }
 
 // other is what somebody else does: the other hosts, the world, operators.
@@ -92,14 +92,14 @@ func (w *walker) other() {
 	case 2, 3:
 		w.happens(Received{From: peer, Msg: Status{Boot: uint64(r.IntN(8) / 7), State: Standby, Ready: true, Generation: rec.Generation}})
 	case 4:
-		if m.State() == Standby && rec.Speaker != "a" {
-			w.happens(Received{From: rec.Speaker, Msg: Prepare{Session: "s-" + fmt.Sprint(w.out.Len()), Generation: rec.Generation}})
+		if m.State() == Standby && rec.Primary != "a" {
+			w.happens(Received{From: rec.Primary, Msg: Prepare{Session: "s-" + fmt.Sprint(w.out.Len()), Generation: rec.Generation}})
 		}
 	case 5:
-		if s := m.Session(); s != "" && m.Role() == Secondary && m.State() == Syncing && rec.Speaker != "a" {
+		if s := m.Session(); s != "" && m.Role() == Secondary && m.State() == Syncing && rec.Primary != "a" {
 			w.happens(Linked{Session: s})
-			w.record(rec.Speaker, "a")
-			w.happens(Received{From: rec.Speaker, Msg: Armed{Session: s, Record: w.recs[""]}})
+			w.record(rec.Primary, "a")
+			w.happens(Received{From: rec.Primary, Msg: Armed{Session: s, Record: w.recs[""]}})
 		}
 	case 6:
 		// the secondary takes over
@@ -158,7 +158,7 @@ func TestRandomWalk(t *testing.T) {
 				}
 				rec := w.recs[""]
 				for _, a := range w.n.todo {
-					if s, ok := a.(Speak); ok && s.Op == m.path.opening && !m.forced && (rec.Speaker != "a" || rec.Standby != "") && m.State() == Promoting {
+					if s, ok := a.(Speak); ok && s.Op == m.path.opening && !m.forced && (rec.Primary != "a" || rec.Standby != "") && m.State() == Promoting {
 						fail("speaks while the record says " + rec.String())
 					}
 				}

@@ -80,7 +80,7 @@ func (w *wishing) isStoredShutdown() bool { return w.isCancelled() && w.Why == r
 func (w *wishing) isEnding() bool { return w.isActive() && w.Stage == restart.ShutDown }
 
 // isNamed reports whether the record has this host as the one that runs the VM, or ran it last.
-func (w *wishing) isNamed() bool { return w.m.owner.Record.Speaker == w.m.cfg.Self }
+func (w *wishing) isNamed() bool { return w.m.owner.Record.Primary == w.m.cfg.Self }
 
 // isAtRest reports whether the VM is off here, and no change of the record is under way.
 func (w *wishing) isAtRest() bool { return w.m.state == Stopped && w.m.stopped.settled }

@@ -34,10 +34,10 @@ func newWishHost(record witness.Record, first ...Event) *wishHost {
 
 // newRunningHost makes a host that runs the VM unprotected, under generation 5 of the ownership
 // record.
-func newRunningHost() *wishHost { return newWishHost(witness.Record{Generation: 5, Speaker: "a"}) }
+func newRunningHost() *wishHost { return newWishHost(witness.Record{Generation: 5, Primary: "a"}) }
 
-func newMarkedHost(speaker string, first ...Event) *wishHost {
-	return newWishHost(witness.Record{Generation: 6, Speaker: speaker, Ended: true, Reason: markedReason}, first...)
+func newMarkedHost(primary string, first ...Event) *wishHost {
+	return newWishHost(witness.Record{Generation: 6, Primary: primary, Ended: true, Reason: markedReason}, first...)
 }
 
 func (h *wishHost) take(events ...Event) {
@@ -119,7 +119,7 @@ func TestWishMarksTheEnd(t *testing.T) {
 func TestWishAfterPowerCut(t *testing.T) {
 	restart := makeReboot(5)
 	restart.View.Wish.Orderly, restart.View.Wish.Changes = false, true
-	h := newWishHost(witness.Record{Generation: 5, Speaker: "a"}, restart)
+	h := newWishHost(witness.Record{Generation: 5, Primary: "a"}, restart)
 	if !h.isMarked() || h.presses > 0 {
 		t.Errorf("%q after %d presses", h.record.Reason, h.presses)
 	}
@@ -159,7 +159,7 @@ func TestShutdownCancelsWish(t *testing.T) {
 // TestShutdownRemovesTheMark, on a host that knows the restart only from the record.
 func TestShutdownRemovesTheMark(t *testing.T) {
 	h := newMarkedHost("b")
-	if h.take(Ask{ID: 1, Op: OpStop}); h.isMarked() || !h.record.Ended || h.record.Speaker != "b" || h.answer != "" {
+	if h.take(Ask{ID: 1, Op: OpStop}); h.isMarked() || !h.record.Ended || h.record.Primary != "b" || h.answer != "" {
 		t.Errorf("%+v: %q", h.record, h.answer)
 	}
 }
@@ -180,13 +180,13 @@ func TestWishedStartYieldsToShutdown(t *testing.T) {
 
 // TestWishNeedsTheBestImages: an operator's start would take a restored file.
 func TestWishNeedsTheBestImages(t *testing.T) {
-	for speaker, force := range map[string]bool{"a": false, "b": true} {
-		h := newMarkedHost(speaker, Images{Lost: "another file", Restored: true})
+	for primary, force := range map[string]bool{"a": false, "b": true} {
+		h := newMarkedHost(primary, Images{Lost: "another file", Restored: true})
 		if h.pass(time.Minute); h.view.Phase != restart.Off {
-			t.Errorf("after %s: %+v", speaker, h.view)
+			t.Errorf("after %s: %+v", primary, h.view)
 		}
 		if h.take(Ask{ID: 1, Op: OpStart, Wished: true, Force: force}); h.launches > 0 {
-			t.Errorf("after %s: it was started", speaker)
+			t.Errorf("after %s: it was started", primary)
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestShutdownWithoutTheWitnessIsStored(t *testing.T) {
 	if h = newWishHost(h.record, stored); h.launches != 0 || !h.record.Ended {
 		t.Errorf("%d launches under the record %v", h.launches, h.record)
 	}
-	if h = newWishHost(witness.Record{Generation: h.record.Generation + 1, Speaker: "a"}, stored); h.launches != 1 {
+	if h = newWishHost(witness.Record{Generation: h.record.Generation + 1, Primary: "a"}, stored); h.launches != 1 {
 		t.Error("an old wish keeps a VM off that was started since")
 	}
 }
@@ -268,8 +268,8 @@ func TestForcedStartEndsAStoredShutdown(t *testing.T) {
 // outdated images.
 func TestChoiceOutlivesColod(t *testing.T) {
 	for name, record := range map[string]witness.Record{
-		"end recorded":   {Generation: 6, Speaker: "b", Ended: true, Reason: "to start again after " + restart.Choice + "; stopped"},
-		"start recorded": {Generation: 7, Speaker: "a"},
+		"end recorded":   {Generation: 6, Primary: "b", Ended: true, Reason: "to start again after " + restart.Choice + "; stopped"},
+		"start recorded": {Generation: 7, Primary: "a"},
 	} {
 		for x, want := range map[restart.Wish]int{
 			{Stage: restart.Await, Generation: 5, Why: restart.Choice, Host: "a"}:     1,

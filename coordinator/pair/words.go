@@ -5,7 +5,7 @@ package pair
 var words = map[string]string{
 	Solo.String():    "unprotected",
 	Standby.String(): "ready",
-	Speaker.String(): "primary",
+	Primary.String(): "primary",
 }
 
 // Word returns the manual's word for the name of a state or a role.

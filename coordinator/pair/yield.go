@@ -32,7 +32,7 @@ func (st *claimingState) findRival() rival {
 		// have writes of their own already.
 		return rival{}
 	case r.Standby == m.cfg.Self:
-		return rival{node: r.Speaker, generation: r.Generation}
+		return rival{node: r.Primary, generation: r.Generation}
 	}
 	return rival{node: r.Standby, generation: r.Generation, wasStandby: true}
 }
@@ -75,7 +75,7 @@ func (st *promotingState) yield(why string) bool {
 	m.idle.wait = waitFacts
 	m.mute()
 	swap := Swap{Op: m.out.newOp()}
-	swap.Prev, _ = m.owner.BeginSwap(swap.Op, witness.Record{Speaker: to.node, Reason: identity.StripMark(reason)})
+	swap.Prev, _ = m.owner.BeginSwap(swap.Op, witness.Record{Primary: to.node, Reason: identity.StripMark(reason)})
 	swap.Next = m.owner.Stamp(identity.Write{Yield: offer})
 	m.out.emit(swap)
 	return true

@@ -92,7 +92,7 @@ func (r *Roster) tryFile(ctx context.Context, before, after *site.View) (warning
 // description up to date, because another host may have made a change that this host has missed.
 func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 	d := r.Driver(name)
-	if d == nil || d.QEMU() == nil || d.Role() != pair.Speaker {
+	if d == nil || d.QEMU() == nil || d.Role() != pair.Primary {
 		return nil
 	}
 	if err := statedir.CheckUndrained(r.cfg.StateDir, r.cfg.Node); err != nil {

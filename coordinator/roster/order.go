@@ -70,14 +70,14 @@ func (r *Roster) findStart(name string) (at time.Time) {
 	case d == nil:
 	case d.LastRecord().Ended:
 		return time.Unix(0, 0)
-	case d.QEMU() != nil && d.Role() == pair.Speaker:
+	case d.QEMU() != nil && d.Role() == pair.Primary:
 		return time.Now()
 	}
 	r.peers.WithStatuses(name, func(byHost map[string][]byte) {
 		for _, body := range byHost {
 			// Ignore an error, because the driver has logged it.
 			msg, _ := pair.DecodeMessage(pair.Status{}.Kind(), body)
-			if s, is := msg.(pair.Status); is && s.Role == pair.Speaker && s.AgeMS > 0 {
+			if s, is := msg.(pair.Status); is && s.Role == pair.Primary && s.AgeMS > 0 {
 				at = time.Now().Add(-time.Duration(s.AgeMS) * time.Millisecond)
 			}
 		}

@@ -364,7 +364,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 // primary.
 func refusePrimary(why string) func(pair.Role) error {
 	return func(role pair.Role) error {
-		if role == pair.Speaker {
+		if role == pair.Primary {
 			return errors.New(why)
 		}
 		return nil
@@ -424,7 +424,7 @@ func (r *Roster) checkUndisturbed(name string) error {
 	switch st, _ := r.daemon.PairStatus(name); {
 	case d != nil && d.ReadWish().RollsBack && findStartFailure(d) == "":
 		return errors.New("the VM is being rolled back or restored, and gets the change after that")
-	case st.Paused && st.VM != nil && st.Role == pair.Speaker.String():
+	case st.Paused && st.VM != nil && st.Role == pair.Primary.String():
 		return fmt.Errorf("the VM is paused: run colod resume %s first", name)
 	case st.Backup != nil && st.Backup.Phase != api.BackupComplete && st.Backup.Phase != api.BackupFailed:
 		return errors.New("the VM is being backed up: wait until that has ended")
@@ -461,7 +461,7 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 	d := r.Driver(p.Name)
 	if d == nil {
 		if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); alive {
-			if allow(pair.Speaker) != nil {
+			if allow(pair.Primary) != nil {
 				return nil, errors.New("a QEMU of the VM runs here without a driver, so this needs systemctl restart colod")
 			}
 		}

@@ -116,7 +116,7 @@ func (r *Roster) listHeld() map[string]uint64 {
 	held := map[string]uint64{}
 	for _, name := range r.PairNames() {
 		d := r.Driver(name)
-		isRunning := d != nil && d.Role() == pair.Speaker && d.QEMU() != nil
+		isRunning := d != nil && d.Role() == pair.Primary && d.QEMU() != nil
 		if st, ok := r.daemon.PairStatus(name); ok && (isRunning || st.State == pair.Stopped.String() && st.Loses == "") {
 			held[name] = st.Generation
 		}
@@ -152,7 +152,7 @@ func judgeDependence(d site.Description, record witness.Record, name, host strin
 	}
 	// Older disks and disks in doubt count too, because they may be all that is left of the VM.
 	// Any host may have been a spare of the VM, which matters if the VM's last host is lost.
-	ofPrimary, hasAnswered := holders[record.Speaker]
+	ofPrimary, hasAnswered := holders[record.Primary]
 	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host || !hasAnswered
 	isRunning := ofPrimary[name] != 0
 	switch {
@@ -160,11 +160,11 @@ func judgeDependence(d site.Description, record witness.Record, name, host strin
 	case !record.Exists() && d.IsFirstHost(host, name):
 		// The next host of the list would start the VM, from disks that it has never received.
 		return api.ConfigConflict, fmt.Sprintf("it has never run, and is to start on host %s: start it or delete it first", host)
-	case !record.Ended && record.Speaker == host:
+	case !record.Ended && record.Primary == host:
 		return api.ConfigPending, fmt.Sprintf("its primary is on host %s; see colod status %s", host, name)
 	case !record.Ended && record.Standby == host:
 		return api.ConfigPending, fmt.Sprintf("its secondary is on host %s; see colod status %s", host, name)
-	case record.Ended && record.Speaker == host:
+	case record.Ended && record.Primary == host:
 		// The backups and snapshots of a stopped VM are made on the host where it ran last.
 		return api.ConfigConflict, fmt.Sprintf("it is shut down, and ran last on host %s: run colod start %s first, or delete it", host, name)
 	case record.Ended && mayHold && !isHeldElsewhere:
@@ -172,7 +172,7 @@ func judgeDependence(d site.Description, record witness.Record, name, host strin
 	case slices.Equal(hosts, []string{host}):
 		return api.ConfigPending, fmt.Sprintf("only host %s has its entry: add another host with colod host add", host)
 	case record.Exists() && !record.Ended && !isRunning: // also a former spare keeps its disks
-		return api.ConfigConflict, fmt.Sprintf("it is not known to run on host %s, so host %s may have its last disks; see colod status %s", record.Speaker, host, name)
+		return api.ConfigConflict, fmt.Sprintf("it is not known to run on host %s, so host %s may have its last disks; see colod status %s", record.Primary, host, name)
 	}
 	return "", ""
 }

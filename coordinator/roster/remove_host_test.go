@@ -18,22 +18,22 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 	alone := r.site.Description()
 	commit(t, r, func(_ *site.Host, c *site.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
 	type holders = map[string]map[string]uint64
-	ended := witness.Record{Generation: 5, Speaker: "b", Ended: true}
-	solo := witness.Record{Generation: 5, Speaker: "b"}
+	ended := witness.Record{Generation: 5, Primary: "b", Ended: true}
+	solo := witness.Record{Generation: 5, Primary: "b"}
 	for name, c := range map[string]struct {
 		record  witness.Record
 		holders holders
 		want    string // "" if the VM does not depend on a
 	}{
-		"it runs elsewhere":         {witness.Record{Generation: 5, Speaker: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
+		"it runs elsewhere":         {witness.Record{Generation: 5, Primary: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
 		"b lists no VMs":            {solo, holders{"b": nil}, "last disks"},
 		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
 		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
-		"primary":                   {witness.Record{Generation: 5, Speaker: "a", Standby: "b"}, nil, "its primary"},
-		"secondary":                 {witness.Record{Generation: 5, Speaker: "b", Standby: "a"}, nil, "its secondary"},
+		"primary":                   {witness.Record{Generation: 5, Primary: "a", Standby: "b"}, nil, "its primary"},
+		"secondary":                 {witness.Record{Generation: 5, Primary: "b", Standby: "a"}, nil, "its secondary"},
 		"never run":                 {witness.Record{}, nil, "has never run"},
-		"deleted":                   {witness.Record{Generation: 5, Speaker: "a", Ended: true, Reason: "deleted by an operator"}, nil, ""},
-		"ran last there":            {witness.Record{Generation: 5, Speaker: "a", Ended: true}, holders{"b": {"g": 5}}, "ran last"},
+		"deleted":                   {witness.Record{Generation: 5, Primary: "a", Ended: true, Reason: "deleted by an operator"}, nil, ""},
+		"ran last there":            {witness.Record{Generation: 5, Primary: "a", Ended: true}, holders{"b": {"g": 5}}, "ran last"},
 		"both have its disks":       {ended, holders{"a": {"g": 5}, "b": {"g": 5}}, ""},
 		"only a has them":           {ended, holders{"a": {"g": 5}, "b": {}}, "present disks"},
 		"a is lost, b has none":     {ended, holders{"b": {}}, "present disks"},
@@ -50,14 +50,14 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 			t.Errorf("a former spare goes, although the VM's last host is lost: %v", record)
 		}
 	}
-	if _, why := judgeDependence(alone, witness.Record{Generation: 5, Speaker: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
+	if _, why := judgeDependence(alone, witness.Record{Generation: 5, Primary: "c"}, "g", "a", holders{"c": {"g": 5}}); why == "" {
 		t.Error("the only entry goes with its host")
 	}
 }
 
 func TestObstacleKeepsAHost(t *testing.T) {
 	r, _ := openHost(t)
-	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "b"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "b"})
 	must.OK(t, err)
 	answer, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b"}, "root")
 	if err != nil || r.IsRemoved("b") || len(answer.Hosts[0].Open) != 1 {

@@ -97,7 +97,7 @@ func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 // openPrimary is openHost with a driver that runs a fake QEMU, unprotected.
 func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 	r, s := openHost(t)
-	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "a"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a"})
 	must.OK(t, err)
 	d, err := driver.New(makeDriverOptions(t, r, s))
 	must.OK(t, err)

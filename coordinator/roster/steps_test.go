@@ -40,7 +40,7 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 		if c.shared {
 			vms = []vmfiles.VM{{Name: "other", Files: []vmfiles.File{{Path: image, Raw: true}}}}
 		}
-		r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: c.ended, Reason: c.reason})
+		r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Primary: "a", Ended: c.ended, Reason: c.reason})
 		_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, vms)
 		if err != nil || exists(image) != c.stays {
 			t.Errorf("%s: the image stays: %v; %v", name, exists(image), err)
@@ -51,7 +51,7 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 // Pending settings change the machine, which both copies must share.
 func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 	for record, off := range map[witness.Record]bool{
-		{Speaker: "a"}: true, {Speaker: "b", Ended: true}: true, {Speaker: "a", Standby: "b"}: false, {Speaker: "b"}: false,
+		{Primary: "a"}: true, {Primary: "b", Ended: true}: true, {Primary: "a", Standby: "b"}: false, {Primary: "b"}: false,
 	} {
 		record.Pair, record.Generation = "g", 1
 		r := newRoster(t, record)
@@ -65,7 +65,7 @@ func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 func TestImagesOfAServedVMStay(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "image")
 	must.OK(t, os.WriteFile(image, []byte("in use"), 0o600))
-	r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Speaker: "a", Ended: true, Reason: "deleted by an operator"})
+	r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Primary: "a", Ended: true, Reason: "deleted by an operator"})
 	r.drivers = map[string]*driver.Driver{"g": {}}
 	_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, nil)
 	if err == nil || !exists(image) {

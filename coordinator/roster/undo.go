@@ -111,7 +111,7 @@ func findStartFailure(d *driver.Driver) string {
 
 // readStartFailure is findStartFailure, and also returns the kind of failure.
 func readStartFailure(d *driver.Driver) (why string, cause pair.Cause) {
-	if d.Role() != pair.Speaker || d.QEMU() != nil {
+	if d.Role() != pair.Primary || d.QEMU() != nil {
 		return "", pair.CauseOther
 	}
 	st, _ := d.Status()

@@ -205,9 +205,9 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 	defer node.Close()
 	client, files := open("client")
 	defer client.Close()
-	record, err := node.Swap(ctx, witness.Record{}, witness.Record{Pair: "g", Generation: 1, Speaker: "a"})
+	record, err := node.Swap(ctx, witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a"})
 	must.OK(t, err)
-	changed, refused := client.Swap(ctx, record, witness.Record{Pair: "g", Generation: 2, Speaker: "b"})
+	changed, refused := client.Swap(ctx, record, witness.Record{Pair: "g", Generation: 2, Primary: "b"})
 
 	// The hosts have another authority, as colod setup and the pages make it.
 	site := platformtest.NewSite(t)
@@ -234,7 +234,7 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 		resp.Body.Close()
 		return resp.StatusCode == http.StatusOK
 	})
-	got["ownership records"] = refused == nil && changed.Speaker == "b"
+	got["ownership records"] = refused == nil && changed.Primary == "b"
 
 	id, err := certs.Load(cfg.TLS.CA, cfg.TLS.Cert, cfg.TLS.Key, "a")
 	must.OK(t, err)

@@ -51,7 +51,7 @@ func (s *Server) copyLogs() {
 // copyLog follows the console log on the primary's host, and writes it to this host. It returns
 // when the primary ends or moves, or its host is lost.
 func (s *Server) copyLog(d *driver.Driver) error {
-	from := d.LastRecord().Speaker
+	from := d.LastRecord().Primary
 	if s.peers.Peer(from) == nil {
 		return fmt.Errorf("host %q is not connected", from)
 	}
@@ -59,7 +59,7 @@ func (s *Server) copyLog(d *driver.Driver) error {
 	defer cancel()
 	go func() {
 		defer cancel()
-		s.whileConnected(ctx, from, coarse.Rest, func() bool { return d.LastRecord().Speaker == from })
+		s.whileConnected(ctx, from, coarse.Rest, func() bool { return d.LastRecord().Primary == from })
 	}()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod/v1/pairs/"+url.PathEscape(d.Name())+"/console?follow=true", nil)
 	if err != nil {

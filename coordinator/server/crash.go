@@ -14,7 +14,7 @@ import (
 func (s *Server) crashFile(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	f, err := d.Crashes.File(r.PathValue("id"), r.PathValue("file"))
 	if record, isElsewhere := s.findRecordOfOthers(r); err != nil && isElsewhere {
-		s.relay(w, r, record.Speaker)
+		s.relay(w, r, record.Primary)
 		return
 	}
 	if err != nil {

@@ -44,6 +44,6 @@ func (s *Server) serveDemand(w http.ResponseWriter, r *http.Request, d *driver.D
 	p, record := d.Config(), d.LastRecord()
 	reply(w, http.StatusOK, carry.Demand{
 		Spec: spec, Needs: d.ReadNeeds(), CDs: machine.CDROMSizes(p), Data: preflight.MeasureData(p, s.cfg.StateDir),
-		IsPrimary: record.Speaker == s.cfg.Node, IsDeleted: pair.IsDeleted(record),
+		IsPrimary: record.Primary == s.cfg.Node, IsDeleted: pair.IsDeleted(record),
 	})
 }

@@ -60,7 +60,7 @@ func (s *Server) changeDrain(w http.ResponseWriter, r *http.Request) {
 		// A driver whose status is not known counts as running a primary.
 		runsVM := slices.ContainsFunc(drivers, func(d *driver.Driver) bool {
 			st, known := d.Status()
-			return !known || st.Role == pair.Speaker.String()
+			return !known || st.Role == pair.Primary.String()
 		})
 		var errs []error
 		for _, d := range drivers {

@@ -20,7 +20,7 @@ import (
 
 // routeExec has the primary's host answer a request for a command, if its colod can.
 func (s *Server) routeExec(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	if host := d.LastRecord().Speaker; s.peers.Peer(host).LacksExec() {
+	if host := d.LastRecord().Primary; s.peers.Peer(host).LacksExec() {
 		refuse(w, http.StatusConflict, fmt.Sprintf("host %s runs the VM, and its colod is too old to run commands in it: upgrade that host", host))
 		return
 	}

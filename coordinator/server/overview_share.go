@@ -42,7 +42,7 @@ func (s *Server) makeShare() api.Overview {
 				g.Cost.Memory = placement.SecondaryMemory(g.Machine.Memory)
 			}
 			if g.Primary == "" {
-				g.Primary = d.LastRecord().Speaker
+				g.Primary = d.LastRecord().Primary
 			}
 		}
 	}

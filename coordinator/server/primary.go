@@ -76,12 +76,12 @@ func (s *Server) atPrimaryFor(session string, here func(http.ResponseWriter, *ht
 		// but can read a VM that is off.
 		case rec.Ended && r.Header.Get("Upgrade") != "" && session != "":
 			refuse(w, http.StatusGone, fmt.Sprintf("VM %s is shut down; colod start %s starts it", d.Name(), d.Name()))
-		case rec.Speaker == s.cfg.Node:
+		case rec.Primary == s.cfg.Node:
 			here(w, r, d)
 		case isFromHost:
-			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on host %s", d.Name(), s.cfg.Node, rec.Speaker))
+			refuse(w, http.StatusServiceUnavailable, fmt.Sprintf("the primary of %s is no longer on host %s, but on host %s", d.Name(), s.cfg.Node, rec.Primary))
 		default:
-			s.passOn(w, r, d, rec.Speaker, session)
+			s.passOn(w, r, d, rec.Primary, session)
 		}
 	})
 }
@@ -92,7 +92,7 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		// A client's request is passed on only if the primary's host is connected. Another host's
 		// request always gets the checks of atPrimary.
-		if isFromNode(r) || s.peers.Peer(d.LastRecord().Speaker) != nil {
+		if isFromNode(r) || s.peers.Peer(d.LastRecord().Primary) != nil {
 			there(w, r)
 		} else {
 			here(w, r)
@@ -123,7 +123,7 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 	}
 	end := func() {}
 	defer func() { end() }()
-	s.forward(w, r, to, func() bool { return d.LastRecord().Speaker == to }, func(a *http.Response) error {
+	s.forward(w, r, to, func() bool { return d.LastRecord().Primary == to }, func(a *http.Response) error {
 		// A console or a screen is audited on this host too. A backup has one entry in the audit
 		// log, and not one for each reader.
 		if a.StatusCode == http.StatusSwitchingProtocols && session != "" {
@@ -131,7 +131,7 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, d *driver.Driver
 		}
 		return nil
 	}, func(err error) string {
-		if now := d.LastRecord().Speaker; now != to {
+		if now := d.LastRecord().Primary; now != to {
 			return fmt.Sprintf("%s has moved from host %s to %s during the request; colod events %[1]s shows the outcome", d.Name(), to, now)
 		}
 		return fmt.Sprintf("the primary of %s runs on host %s, which does not answer: %v", d.Name(), to, err)

@@ -62,14 +62,14 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 func checkShutdown(m *pair.Machine, name string, isReboot bool) error {
 	switch {
 	// A restart resumes a paused VM and ends a crashed one, so it needs no VM that reacts.
-	case !isReboot && (m.Role() == pair.Speaker || m.State() == pair.Stopped):
+	case !isReboot && (m.Role() == pair.Primary || m.State() == pair.Stopped):
 	case m.State() == pair.Stopped:
 		return fmt.Errorf("the VM is off; colod start %s starts it", name)
 	case m.Halted() != "":
 		return fmt.Errorf("%s, so it cannot shut down; colod reset %s resets it", m.Halted(), name)
 	case m.Paused():
 		return fmt.Errorf("the VM is paused; run colod resume %s first", name)
-	case m.Role() != pair.Speaker || !m.HasQEMU():
+	case m.Role() != pair.Primary || !m.HasQEMU():
 		return fmt.Errorf("the VM does not run: %s", m.Reason())
 	}
 	return nil
@@ -102,7 +102,7 @@ func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish
 			return "", errors.New("the VM was shut down on purpose meanwhile, and stays off")
 		// This host's attempt is over. Its failure is the result only if the VM is still this
 		// host's.
-		case attempt != earlier && (attempt.err == nil || record.Speaker == s.cfg.Node):
+		case attempt != earlier && (attempt.err == nil || record.Primary == s.cfg.Node):
 			if attempt.err != nil && record.Ended {
 				return "", fmt.Errorf("the VM is off, and colod keeps trying to start it: %w", attempt.err)
 			}

@@ -79,7 +79,7 @@ func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 func (s *Server) takeTurn(ctx context.Context, name string) (release func()) {
 	findPrimary := func() (d *driver.Driver, host string) {
 		if d = s.roster.Driver(name); d != nil {
-			host = d.LastRecord().Speaker
+			host = d.LastRecord().Primary
 		}
 		return d, cmp.Or(host, s.cfg.Node)
 	}
@@ -142,7 +142,7 @@ func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host stri
 	watch.Go(func() {
 		// Give up the wait if the host is lost or the primary moves. Once the turn is granted, this
 		// watch ends, and the request stays open until release.
-		if s.whileConnected(waiting, host, lookEvery, func() bool { return d.LastRecord().Speaker == host }); waiting.Err() == nil {
+		if s.whileConnected(waiting, host, lookEvery, func() bool { return d.LastRecord().Primary == host }); waiting.Err() == nil {
 			cancel()
 		}
 	})

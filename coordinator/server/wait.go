@@ -29,7 +29,7 @@ func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 			return hostapi.WaitAnswer{}, nil
 		}
 		a, o := hostapi.WaitAnswer{Busy: s.explainBusy(d, q.For)}, s.findOperations(d.Name())
-		switch primary, lastLetGo, now := d.LastRecord().Speaker, o.letGo.Load(), time.Now(); {
+		switch primary, lastLetGo, now := d.LastRecord().Primary, o.letGo.Load(), time.Now(); {
 		// The VM is busy here, so the command waits. Done means that no command follows.
 		case a.Busy != "" && !q.Done:
 		case primary != s.cfg.Node && !isFromNode(r):

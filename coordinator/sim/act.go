@@ -54,7 +54,7 @@ func (n *node) act(a pair.Action) {
 	n.show("->", a)
 	switch a := a.(type) {
 	case pair.Moved:
-		if a.From == pair.Claiming && a.To == pair.Promoting && a.Role == pair.Speaker {
+		if a.From == pair.Claiming && a.To == pair.Promoting && a.Role == pair.Primary {
 			w.stats.Takeovers++
 		}
 		n.leftBehind(a.To)

@@ -85,7 +85,7 @@ func (w *world) checkAuthority(n *node) {
 	waived := s != nil && s.waived && (s.qemu == nil || !s.qemu.alive)
 	// A record that says that the VM has ended allows output only if the VM was released to run on
 	// n without colod.
-	if r.Speaker != n.name || r.Standby != "" && !waived || r.Ended && !w.letsGo(n) {
+	if r.Primary != n.name || r.Standby != "" && !waived || r.Ended && !w.letsGo(n) {
 		if w.forced || w.past.doubtful {
 			return // an operator has taken that risk
 		}
@@ -124,7 +124,7 @@ func (w *world) checkAlone() {
 // standby returns the host whose secondary may take over from n, or nil.
 func (w *world) standby(n *node) *node {
 	r := &w.arb.rec
-	if r.Speaker != n.name || r.Standby == "" {
+	if r.Primary != n.name || r.Standby == "" {
 		return nil
 	}
 	s := w.byName(r.Standby)

@@ -78,16 +78,16 @@ func (w *world) lives(kind string, mayDie ...string) {
 func (w *world) anyNode() *node { return w.nodes[w.rnd(len(w.nodes))] }
 
 // pair returns the hosts of a protected VM: the primary and the secondary.
-func (w *world) pair() (speaker, secondary *node) {
+func (w *world) pair() (primary, secondary *node) {
 	for _, n := range w.nodes {
 		switch n.m.Role() {
-		case pair.Speaker:
-			speaker = n
+		case pair.Primary:
+			primary = n
 		case pair.Secondary:
 			secondary = n
 		}
 	}
-	return speaker, secondary
+	return primary, secondary
 }
 
 // either is one host of a protected VM, and the other one.
@@ -180,7 +180,7 @@ func TestOneFaultInSwitchover(t *testing.T) {
 		w.run(w.now+10*sec, nil)
 		w.continueKept()
 		w.lives(kind, "kill vm", "kill node")
-		if kind == "none" && sp.m.Role() == pair.Speaker {
+		if kind == "none" && sp.m.Role() == pair.Primary {
 			w.fail("progress", "the roles were not exchanged: %s", w.states())
 		}
 	})
@@ -199,7 +199,7 @@ func TestTargetLost(t *testing.T) {
 		w.ask(sp, pair.Ask{ID: 1, Op: pair.OpSwitchover})
 		w.run(w.now+5*sec, func() bool { return w.arb.rec != was })
 		w.run(w.now+w.between(0, 12*ms), nil)
-		w.strike(kind, w.byName(w.arb.rec.Speaker), w.between(5*ms, 4*sec))
+		w.strike(kind, w.byName(w.arb.rec.Primary), w.between(5*ms, 4*sec))
 		w.peace()
 		sum.Add(&w.stats)
 	})
@@ -339,7 +339,7 @@ func TestHostEndKeepsTheGuest(t *testing.T) {
 		if why, ok := n.answers[3]; kind != "no time" && (!ok || why != "") {
 			w.fail("progress", "%s did not hand over in time (%v): %s; %s", n.name, ok, why, w.states())
 		}
-		if v := n.qemu; kind != "no time" && v != nil && v.alive && n.m.Role() == pair.Speaker {
+		if v := n.qemu; kind != "no time" && v != nil && v.alive && n.m.Role() == pair.Primary {
 			w.fail("progress", "the guest is left on the host")
 		}
 		n.endHost()
@@ -368,7 +368,7 @@ func TestBothHostsEnd(t *testing.T) {
 			for _, n := range w.nodes {
 				if _, ok := n.answers[1]; ok {
 					delete(n.answers, 1)
-					if v := n.qemu; v != nil && v.alive && n.m.Role() == pair.Speaker {
+					if v := n.qemu; v != nil && v.alive && n.m.Role() == pair.Primary {
 						w.fail("progress", "the guest is left on %s", n.name)
 					}
 					n.endHost()
@@ -393,14 +393,14 @@ func TestBothHostsEnd(t *testing.T) {
 // not protect it together. Once both use the same witness, they do protect it.
 func TestTwoArbiters(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
-	records := []witness.Record{{}, {Speaker: "b"}, {Speaker: "a"}, {Speaker: "a", Standby: "b"}, {Speaker: "b", Standby: "a"}}
+	records := []witness.Record{{}, {Primary: "b"}, {Primary: "a"}, {Primary: "a", Standby: "b"}, {Primary: "b", Standby: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
 		// clients would reach two copies
 		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec
 		w.begin()
 		a, b := w.nodes[0], w.nodes[1]
 		a.arbiter, b.arbiter, b.image = rightArbiter, wrongArbiter, a.image
-		if rec := records[w.seed%uint64(len(records))]; rec.Speaker != "" {
+		if rec := records[w.seed%uint64(len(records))]; rec.Primary != "" {
 			rec.Pair, rec.Generation = "g", 3
 			w.arb.stray = rec
 		}

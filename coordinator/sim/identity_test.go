@@ -25,7 +25,7 @@ func (w *world) await(what string, holds func() bool) {
 // serves waits until a client has got an answer that n has saved.
 func (w *world) serves(n *node) {
 	before := w.answer
-	w.await("an answer of "+n.name, func() bool { return w.answer > before && n.image.has == w.answer && n.m.Role() == pair.Speaker })
+	w.await("an answer of "+n.name, func() bool { return w.answer > before && n.image.has == w.answer && n.m.Role() == pair.Primary })
 }
 
 // carryOut asks for something, and fails unless it is done.

@@ -60,7 +60,7 @@ const replicaLag = 100 * ms
 // then. alone says that the answer leaves without comparison.
 func (w *world) saved(n *node, alone bool) {
 	// What a former primary releases late, both copies had sent, so clients have it already.
-	if w.forced || !alone && w.arb.rec.Speaker != n.name {
+	if w.forced || !alone && w.arb.rec.Primary != n.name {
 		return
 	}
 	w.answer++
@@ -171,7 +171,7 @@ func (n *node) leftBehind(to pair.State) {
 	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
 		// There are two exceptions: an idle host that still has the VM's QEMU, and an image that
 		// had all confirmed writes when the VM was shut down.
-		if r := n.m.Record(); r.Exists() && r.Speaker != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasQEMU()) && !n.identity.HasLastState() {
+		if r := n.m.Record(); r.Exists() && r.Primary != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasQEMU()) && !n.identity.HasLastState() {
 			n.image.behind = true
 		}
 	}

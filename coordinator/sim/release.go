@@ -16,7 +16,7 @@ import (
 // die in the middle of either, and then starts again after downtime ns.
 func (w *world) release(downtime int64) {
 	for _, n := range w.nodes {
-		if !n.up || n.exited || n.m.Role() != pair.Speaker {
+		if !n.up || n.exited || n.m.Role() != pair.Primary {
 			continue
 		}
 		w.ask(n, pair.Ask{ID: 15, Op: pair.OpRelease})

@@ -27,7 +27,7 @@ func TestBrokenLink(t *testing.T) {
 		}
 		w.part(primary, secondary, true, w.rnd(2) == 0, length)
 		w.run(w.now+3*sec, nil)
-		if r := w.arb.rec; r.Speaker != winner.name || (r == before) != (kind == "stall") {
+		if r := w.arb.rec; r.Primary != winner.name || (r == before) != (kind == "stall") {
 			w.fail("progress", "the record is %v, and was %v", r, before)
 		}
 		primary.unplug(false)

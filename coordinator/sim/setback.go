@@ -249,7 +249,7 @@ func (w *world) sortOut() {
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
 	// A QEMU waits for a decision: it was handed over in vain, or colod advises force, or it is a
 	// primary whose record is in doubt.
-	case n.m.HasQEMU() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Speaker && recordsDiffer):
+	case n.m.HasQEMU() && (n.keeps() || strings.Contains(n.m.Reason(), "--force") || n.m.Role() == pair.Primary && recordsDiffer):
 		w.past.decided = true
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpForce})
 	// The operator deletes an unfinished copy.

@@ -124,7 +124,7 @@ func (w *world) tell() {
 		}
 		w.run(w.now+w.between(0, gap), nil)
 	}
-	if n := w.byName(w.arb.rec.Speaker); w.opt.BadDisks && !w.opt.Power && n != nil {
+	if n := w.byName(w.arb.rec.Primary); w.opt.BadDisks && !w.opt.Power && n != nil {
 		w.strike("kill vm", n, 0) // a winner gives way only after several starts, which take time
 		w.run(w.now+5*sec, nil)
 	}
@@ -144,7 +144,7 @@ func (w *world) isProtected() bool {
 			if n.m.State() != pair.Standby {
 				return false
 			}
-		case n.m.Role() == pair.Speaker:
+		case n.m.Role() == pair.Primary:
 			primaries++
 		case n.m.Role() == pair.Secondary:
 			secondaries++
@@ -235,7 +235,7 @@ func (w *world) continueKept() {
 			continue
 		}
 		// w.alone is the host that last released output without comparison.
-		if to := w.byName(n.m.Record().Speaker); w.alone == to {
+		if to := w.byName(n.m.Record().Primary); w.alone == to {
 			w.ask(to, pair.Ask{ID: 95, Op: pair.OpStart, Force: true})
 			continue
 		}
@@ -252,7 +252,7 @@ func (n *node) keeps() bool {
 		return false
 	}
 	r := n.m.Record()
-	return r.Speaker != n.name && strings.HasPrefix(r.Reason, n.name+" hands over: ")
+	return r.Primary != n.name && strings.HasPrefix(r.Reason, n.name+" hands over: ")
 }
 
 // operator does by hand what colod does not do automatically.
@@ -273,7 +273,7 @@ func (w *world) operator() {
 			n.step(pair.Ask{ID: 98, Op: pair.OpMaintenance})
 		}
 		// The primary's guest has crashed, and colod has not rebooted it within 20 s.
-		if v := n.qemu; v != nil && v.alive && v.g.crashed && n.m.Role() == pair.Speaker && w.now > w.crashedAt+20*sec {
+		if v := n.qemu; v != nil && v.alive && v.g.crashed && n.m.Role() == pair.Primary && w.now > w.crashedAt+20*sec {
 			// That counts against colod, unless colod has given up because the guest crashed too
 			// often, or could not know of the crash.
 			if n.m.Halted() == "" && !v.unseen {

@@ -19,7 +19,7 @@ import (
 type Record struct {
 	Pair       string `json:"pair"`       // name of the VM
 	Generation uint64 `json:"generation"` // from 1, grows with every change
-	Speaker    string `json:"speaker"`    // the primary: the host whose output may reach clients
+	Primary    string `json:"speaker"`    // the primary: the host whose output may reach clients
 	Standby    string `json:"standby"`    // the secondary: the host that may take over; "" = none
 	// the VM was ended on purpose: no host runs it or takes over
 	Ended  bool   `json:"ended"`
@@ -33,7 +33,7 @@ func (r Record) String() string {
 	if !r.Exists() {
 		return "no record"
 	}
-	s := fmt.Sprintf("generation %d, primary %s", r.Generation, r.Speaker)
+	s := fmt.Sprintf("generation %d, primary %s", r.Generation, r.Primary)
 	if r.Standby != "" {
 		s += ", secondary " + r.Standby
 	}
@@ -50,10 +50,10 @@ func (r Record) Check(pair string) error {
 		return fmt.Errorf("the record belongs to VM %q, not %q", r.Pair, pair)
 	case r.Generation == 0:
 		return errors.New("record has generation 0")
-	case r.Speaker == "":
+	case r.Primary == "":
 		return errors.New("record names no primary")
-	case r.Standby == r.Speaker:
-		return fmt.Errorf("record names %q as both primary and secondary", r.Speaker)
+	case r.Standby == r.Primary:
+		return fmt.Errorf("record names %q as both primary and secondary", r.Primary)
 	case r.Ended && r.Standby != "":
 		return errors.New("record is ended but names a secondary")
 	}

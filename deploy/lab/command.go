@@ -69,7 +69,7 @@ type info struct {
 	Guest   guestInfo `json:"guest"`
 	MoreVMs []Guest   `json:"more_vms,omitempty"`
 	Nodes   []string  `json:"nodes"`
-	Speaker string    `json:"speaker"`
+	Primary string    `json:"speaker"`
 	State   string    `json:"state"`
 	Mode    string    `json:"mode,omitempty"`
 	Accel   string    `json:"accel"`
@@ -87,7 +87,7 @@ func (l *Lab) info(ctx context.Context) (info, error) {
 	}
 	i := info{
 		Name: l.Name, Guest: g, MoreVMs: ListGuests(l)[1:],
-		Nodes: l.Nodes(), Speaker: NodeA, State: "unprotected", Accel: l.state.Accel, Shim: l.state.Shim, Dir: l.dir,
+		Nodes: l.Nodes(), Primary: NodeA, State: "unprotected", Accel: l.state.Accel, Shim: l.state.Shim, Dir: l.dir,
 	}
 	if l.state.Native {
 		i.Nodes = []string{NodeA}
@@ -97,7 +97,7 @@ func (l *Lab) info(ctx context.Context) (info, error) {
 	if err != nil {
 		return i, err
 	}
-	i.Speaker, i.State, i.Mode = st.Speaker, st.State, st.Mode
+	i.Primary, i.State, i.Mode = st.Speaker, st.State, st.Mode
 	return i, nil
 }
 
@@ -155,7 +155,7 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 				l.printOwn(cmd.OutOrStdout(), i, time.Since(start))
 				return nil
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "lab %s: %s, primary %s, VM %s and %s, %.1f s\n", l.Name, i.State, i.Speaker,
+			fmt.Fprintf(cmd.OutOrStdout(), "lab %s: %s, primary %s, VM %s and %s, %.1f s\n", l.Name, i.State, i.Primary,
 				i.Guest.IPv4, i.Guest.IPv6, time.Since(start).Seconds())
 			for _, g := range i.MoreVMs {
 				fmt.Fprintf(cmd.OutOrStdout(), "VM %s: %s and %s\n", g.Name, g.IPv4, g.IPv6)

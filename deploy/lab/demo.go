@@ -58,7 +58,7 @@ type Summary struct {
 	TakeoverMS  float64         `json:"takeover_ms"` // from the kill until the other host is the primary
 	Checkpoints api.Checkpoints `json:"checkpoints"`
 	Divergences api.Divergences `json:"divergences"`
-	Speaker     string          `json:"speaker"`
+	Primary     string          `json:"speaker"`
 	Protected   bool            `json:"protected_again"`
 	Accel       string          `json:"accel"`
 	Clients     []client.Report `json:"clients"`
@@ -256,7 +256,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 		last[i].PauseMS, last[i].FirstMS = reports[i].PauseMS, reports[i].FirstMS
 	}
 	if st, err := d.lab.Status(ctx); err == nil {
-		d.sum.Speaker = st.Speaker
+		d.sum.Primary = st.Speaker
 	}
 	d.sum.Checkpoints, d.sum.Divergences = before.Checkpoints, before.Divergences
 	return d.summarise(last)

@@ -328,10 +328,10 @@ func (l *Lab) printOwn(w io.Writer, i info, took time.Duration) {
 	if l.Name != DefaultName {
 		named = " --name " + l.Name
 	}
-	fmt.Fprintf(w, "lab %s: %s, primary %s, guest %s, %.0f s\n", l.Name, i.State, i.Speaker, cmp.Or(i.Guest.IPv4, "without an address"), took.Seconds())
+	fmt.Fprintf(w, "lab %s: %s, primary %s, guest %s, %.0f s\n", l.Name, i.State, i.Primary, cmp.Or(i.Guest.IPv4, "without an address"), took.Seconds())
 	fmt.Fprintf(w, "its clients:    colod lab%s exec client -- curl -k https://%s/\n", named, cmp.Or(i.Guest.IPv4, "ADDRESS"))
 	if !l.state.Native {
-		fmt.Fprintf(w, "what it costs:  colod report summary --socket %s   (after some minutes of its usual load)\n", l.Socket(i.Speaker))
+		fmt.Fprintf(w, "what it costs:  colod report summary --socket %s   (after some minutes of its usual load)\n", l.Socket(i.Primary))
 	}
 	fmt.Fprintf(w, "the end:        colod lab%s down\n", named)
 }

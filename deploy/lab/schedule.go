@@ -16,7 +16,7 @@ import (
 
 // Roles that a step's victim is found by when it is carried out.
 const (
-	roleSpeaker   = "speaker"
+	rolePrimary   = "speaker"
 	roleSecondary = "secondary"
 	roleSpare     = "spare"
 )
@@ -89,7 +89,7 @@ type terms struct {
 // choices are all kinds of steps for a lab. Their order and weights belong to
 // the meaning of a seed.
 func choices(t terms) []choice {
-	both := []string{roleSpeaker, roleSecondary}
+	both := []string{rolePrimary, roleSecondary}
 	sec := time.Second
 	all := []choice{
 		{KillQEMU, both, 6, [2]time.Duration{}},

@@ -68,7 +68,7 @@ type StepReport struct {
 	At          float64 `json:"at"`              // seconds after the start of the torture
 	Did         string  `json:"did"`             // in the lab's words
 	Before      string  `json:"speaker_before"`  //
-	Speaker     string  `json:"speaker"`         // at the end
+	Primary     string  `json:"speaker"`         // at the end
 	Generation  uint64  `json:"generation"`      // at the end
 	GapMS       float64 `json:"gap_ms"`          // from just before the fault until every connection heard something, at most
 	GapOf       string  `json:"gap_of"`          // the connection
@@ -363,7 +363,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		}
 	}
 	if after, err := t.lab.Status(ctx); err == nil {
-		sr.Speaker, sr.Generation = after.Speaker, after.Generation
+		sr.Primary, sr.Generation = after.Speaker, after.Generation
 		if after.Speaker != before.Speaker {
 			t.report.Changes++
 		}
@@ -373,7 +373,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 			t.unprovoked(before, after, fmt.Sprintf("in step %d (%s)", s.N, s))
 		}
 	}
-	t.say(fmt.Sprintf("        %s: silent for %.0f ms (%s), protected %.1f s after mending, %s speaks, generation %d", sr.Did, sr.PauseMS, sr.PauseOf, sr.ProtectedMS/1000, sr.Speaker, sr.Generation))
+	t.say(fmt.Sprintf("        %s: silent for %.0f ms (%s), protected %.1f s after mending, %s speaks, generation %d", sr.Did, sr.PauseMS, sr.PauseOf, sr.ProtectedMS/1000, sr.Primary, sr.Generation))
 	if sr.Note != "" {
 		t.say("        " + sr.Note)
 	}
@@ -534,7 +534,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 // victim is the host that has a role.
 func (t *torture) victim(role string, st *Status) string {
 	switch role {
-	case roleSpeaker:
+	case rolePrimary:
 		return st.Speaker
 	case roleSecondary:
 		return st.Standby
@@ -586,7 +586,7 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 	kind, role, _ := strings.Cut(s.Also, " of ")
 	f := Fault{Kind: kind, Path: AllPaths, For: time.Second}
 	switch role {
-	case roleSpeaker:
+	case rolePrimary:
 		f.Node = now.Speaker
 	case roleSecondary:
 		for _, n := range t.lab.Nodes() {

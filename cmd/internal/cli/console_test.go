@@ -94,7 +94,7 @@ func terminalMode(t *testing.T, o *onTerminal) unix.Termios {
 func TestConsoleOnATerminal(t *testing.T) {
 	s := newConsoleSite(t)
 	s.print("a", "\x1b[6nlogin: ")
-	speaker, other := "a", "b"
+	primary, other := "a", "b"
 	for name, end := range map[string]func(*onTerminal){
 		"key":     func(o *onTerminal) { o.write("\x1d") },
 		"SIGTERM": func(o *onTerminal) { _ = o.cmd.Process.Signal(syscall.SIGTERM) },
@@ -110,11 +110,11 @@ func TestConsoleOnATerminal(t *testing.T) {
 			}
 			o.write("\x03root\r")
 			o.await("\x03root\r")
-			s.print(speaker, "\x1b[?1049heditor, "+name) // the last lines have those of the other ways of ending
+			s.print(primary, "\x1b[?1049heditor, "+name) // the last lines have those of the other ways of ending
 			o.await("editor, " + name)
-			s.QEMU(speaker).Die("power lost")
+			s.QEMU(primary).Die("power lost")
 			o.await("continues on host " + other)
-			speaker, other = other, speaker
+			primary, other = other, primary
 			o.write("again, " + name)
 			o.await("again, " + name)
 			end(o)
@@ -125,16 +125,16 @@ func TestConsoleOnATerminal(t *testing.T) {
 			if after := terminalMode(t, o); !cmp.Equal(before, after) {
 				t.Errorf("the terminal is not given back: %s", cmp.Diff(before, after))
 			}
-			s.print(speaker, "\nlogin: ")
-			s.await(speaker, func(p api.PairStatus) bool { return p.State == "protected" && p.Role == "speaker" })
+			s.print(primary, "\nlogin: ")
+			s.await(primary, func(p api.PairStatus) bool { return p.State == "protected" && p.Role == "speaker" })
 		})
 	}
-	o := startOnTerminal(t, 80, 24, nil, "console", "g", "--socket", s.socket[speaker])
+	o := startOnTerminal(t, 80, 24, nil, "console", "g", "--socket", s.socket[primary])
 	o.await("press Ctrl-] to leave")
-	s.QEMU(speaker).PowerOff()
+	s.QEMU(primary).PowerOff()
 	o.await("VM g is shut down")
 	o.end()
-	o = startOnTerminal(t, 80, 24, nil, "console", "--log", "--socket", s.socket[speaker])
+	o = startOnTerminal(t, 80, 24, nil, "console", "--log", "--socket", s.socket[primary])
 	o.end()
 	if text := o.text(); !strings.Contains(text, "login: ") || strings.Contains(text, "\x1b") {
 		t.Errorf("log: %q", text)

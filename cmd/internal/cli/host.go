@@ -80,9 +80,9 @@ func (c hostCommands) confirmDaemonStop(cmd *cobra.Command, withGuests bool) err
 	var ended, unprotected []string
 	for _, p := range st.Pairs {
 		switch {
-		case p.Role == pair.Speaker.String() && withGuests:
+		case p.Role == pair.Primary.String() && withGuests:
 			ended = append(ended, termsafe.Line(p.Pair))
-		case p.Role == pair.Speaker.String(), p.Role == pair.Secondary.String():
+		case p.Role == pair.Primary.String(), p.Role == pair.Secondary.String():
 			unprotected = append(unprotected, termsafe.Line(p.Pair))
 		}
 	}

@@ -48,7 +48,7 @@ again, unless maintenance is on.`,
 			switch role {
 			case "", "secondary":
 			case "primary":
-				role = pair.Speaker.String()
+				role = pair.Primary.String()
 			default:
 				return usageError(fmt.Errorf("--role %q is neither primary nor secondary", role))
 			}

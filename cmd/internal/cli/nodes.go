@@ -56,7 +56,7 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 		}
 		var runs []string
 		for _, p := range cl.Pairs {
-			if r := p.Record; !r.Ended && r.Speaker == n.Name && link != "down" {
+			if r := p.Record; !r.Ended && r.Primary == n.Name && link != "down" {
 				runs = append(runs, p.Name)
 			} else if !r.Ended && r.Standby == n.Name && link != "down" {
 				runs = append(runs, p.Name+"(secondary)")
@@ -111,14 +111,14 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 			}
 			nodes = append(nodes, s)
 		}
-		speaker, gen := safe(p.Record.Speaker), fmt.Sprint(p.Record.Generation)
+		primary, gen := safe(p.Record.Primary), fmt.Sprint(p.Record.Generation)
 		if p.Record.Ended {
-			speaker = "ended"
+			primary = "ended"
 		}
 		if p.Broken != "" {
-			speaker, gen = "?", "?"
+			primary, gen = "?", "?"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), speaker, safe(p.Record.Standby), gen, protected, safe(strings.Join(nodes, ", ")))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), primary, safe(p.Record.Standby), gen, protected, safe(strings.Join(nodes, ", ")))
 	}
 	tw.Flush()
 	for _, p := range cl.Pairs {

@@ -150,7 +150,7 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				nodes[len(nodes)-1].QEMU = s.read("qemu-" + name)
 			}
 		}
-		pairs := []registry.Pair{{Name: "elsewhere", Record: witness.Record{Generation: 3, Speaker: "b"}}}
+		pairs := []registry.Pair{{Name: "elsewhere", Record: witness.Record{Generation: 3, Primary: "b"}}}
 		answer = api.Cluster{Node: "a", Nodes: nodes, Pairs: pairs}
 	} else {
 		st := api.NodeStatus{Node: "a"}

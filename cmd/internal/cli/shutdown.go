@@ -113,7 +113,7 @@ func (c *cli) shutDownPrimaries(ctx context.Context, timeout time.Duration) erro
 		if err != nil {
 			return nil
 		}
-		return slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Role != pair.Speaker.String() })
+		return slices.DeleteFunc(st.Pairs, func(p api.PairStatus) bool { return p.Role != pair.Primary.String() })
 	}
 	vms, apiClient := listPrimaries(), c.client()
 	failures := make([]error, len(vms))

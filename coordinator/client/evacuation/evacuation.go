@@ -87,7 +87,7 @@ func (j *Job) prepare(ctx context.Context) (primaries []string, err error) {
 			return nil, fmt.Errorf("%s: %s", p.Pair, p.Problem)
 		case p.Role == pair.Secondary.String():
 			j.state.Secondaries = addName(j.state.Secondaries, p.Pair)
-		case p.Role != pair.Speaker.String():
+		case p.Role != pair.Primary.String():
 		case p.Paused || p.Halted != "":
 			return nil, fmt.Errorf("%s is paused, and cannot be moved: resume it or shut it down first", p.Pair)
 		default:
@@ -171,14 +171,14 @@ func (j *Job) Resume(ctx context.Context) error {
 }
 
 func (j *Job) moveBack(ctx context.Context, name string) error {
-	isBack := func(p *api.PairStatus) bool { return p.Node == j.Host && p.Role == pair.Speaker.String() }
+	isBack := func(p *api.PairStatus) bool { return p.Node == j.Host && p.Role == pair.Primary.String() }
 	asked := false
 	err := j.requestUntil(ctx, name, Patience, isBack, func() error {
 		if !asked {
 			j.show("moving " + name + " back")
 		}
 		asked = true
-		_, err := j.daemon.NewClient().Do(ctx, name, pair.OpMigrate, api.OpRequest{Target: j.Host, Role: pair.Speaker.String()})
+		_, err := j.daemon.NewClient().Do(ctx, name, pair.OpMigrate, api.OpRequest{Target: j.Host, Role: pair.Primary.String()})
 		return err
 	})
 	if err == nil && asked {

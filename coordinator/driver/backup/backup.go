@@ -135,7 +135,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 		return api.WithCode(api.CodeNoDisks, errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks can be backed up"))
 	case stop != 0:
 		// The VM was shut down on this host, so its images are read and no QEMU is needed.
-	case role != pair.Speaker || qemu == nil:
+	case role != pair.Primary || qemu == nil:
 		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; %s", k.Node, state.Describe(why)))
 	case state == pair.Syncing:
 		return api.WithCode(api.CodeTemporary, errors.New("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status"))

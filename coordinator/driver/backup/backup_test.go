@@ -62,7 +62,7 @@ func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait fu
 			job(platform.Turn{QEMU: qemu})
 			return nil
 		},
-		Where: func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }}, turns, work.Wait
+		Where: func() (pair.State, pair.Role, string) { return pair.Protected, pair.Primary, "" }}, turns, work.Wait
 }
 
 // TestBackupOfDyingQEMU: a QEMU that ends in the middle of a step is named as the reason, not the

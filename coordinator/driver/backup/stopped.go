@@ -21,7 +21,7 @@ var errStarted = api.WithCode(api.CodeTemporary, errors.New("the VM was started 
 // this host. It returns 0 if the VM runs, may run, or ran elsewhere.
 func (k *Backups) findStop() uint64 {
 	state, _, _ := k.Where()
-	if r := k.Record(); state == pair.Stopped && r.Ended && r.Speaker == k.Node && k.QEMU() == nil {
+	if r := k.Record(); state == pair.Stopped && r.Ended && r.Primary == k.Node && k.QEMU() == nil {
 		return r.Generation
 	}
 	return 0

@@ -37,7 +37,7 @@ func TestBackupOfStoppedVM(t *testing.T) {
 			{Path: raw, Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 20},
 		}},
 		Where:  func() (pair.State, pair.Role, string) { return pair.Stopped, pair.NoRole, "" },
-		Record: func() witness.Record { return witness.Record{Generation: 4, Speaker: "a", Ended: !started.Load()} }}
+		Record: func() witness.Record { return witness.Record{Generation: 4, Primary: "a", Ended: !started.Load()} }}
 	compare := func(s *api.BackupSnapshot, join func(net.Conn)) (err error) {
 		sock, stop, err := netconn.ServePrivate("colod-test-", join)
 		must.OK(t, err)

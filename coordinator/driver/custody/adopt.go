@@ -82,7 +82,7 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 		// That of another program's QEMU goes if the caller has waited for the answer, and either
 		// the ownership record does not name this host as the primary, or colod runs a QEMU here.
 		mayForget := l.Offered && ctx.Err() == nil
-		if mayForget && (c.Record().Speaker != c.Node || c.QEMU() != nil) {
+		if mayForget && (c.Record().Primary != c.Node || c.QEMU() != nil) {
 			c.forget() // so that this host does not take the QEMU by itself later
 		}
 		return a, err

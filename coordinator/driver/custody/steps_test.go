@@ -62,7 +62,7 @@ func newCustody(t *testing.T, host *outsider) *Custody {
 		Pair: p, Node: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Host: host, Log: zerolog.Nop(),
 		QEMU:   func() *platform.Running { return nil },
 		Size:   func() machine.Size { return machine.SizeOf(p) },
-		Record: func() witness.Record { return witness.Record{Speaker: "a"} },
+		Record: func() witness.Record { return witness.Record{Primary: "a"} },
 	})
 }
 

@@ -205,7 +205,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	}
 	// The images here are not outdated if the VM has no ownership record yet, or if that record
 	// names this host as primary or secondary.
-	mayBeCurrent := !rec.Exists() || rec.Speaker == k.Node || rec.Standby == k.Node ||
+	mayBeCurrent := !rec.Exists() || rec.Primary == k.Node || rec.Standby == k.Node ||
 		to == pair.Idle && m.HasQEMU() // the VM may still continue here
 	if mayBeCurrent {
 		return
@@ -217,7 +217,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 			// name.
 			return
 		}
-		if err := k.layout.LeftBehind(rec.Speaker); err != nil {
+		if err := k.layout.LeftBehind(rec.Primary); err != nil {
 			k.Log.Error().Err(err).Msg("cannot save that the disks here are outdated")
 		}
 	})

@@ -30,9 +30,9 @@ func talkWith(t *testing.T, k *Disks, name string, say func(*talker)) error {
 	defer end()
 	done := make(chan error, 1)
 	go func() { done <- k.answer(t.Context(), b, s) }()
-	speaker := newTalker(a, s)
-	say(speaker)
-	speaker.close()
+	primary := newTalker(a, s)
+	say(primary)
+	primary.close()
 	select {
 	case err := <-done:
 		return err

@@ -120,14 +120,14 @@ func TestRequestedImagesAreNoWarning(t *testing.T) {
 			must.OK(t, err)
 			r := &Requests{Disks: n.Disks}
 			r.Where = func() (pair.State, pair.Role, string) { return pair.Stopped, pair.NoRole, "" }
-			r.Record = func() witness.Record { return witness.Record{Speaker: "a", Ended: true, Generation: 3} }
+			r.Record = func() witness.Record { return witness.Record{Primary: "a", Ended: true, Generation: 3} }
 			r.Released = func() error { return nil }
 			must.OK(t, r.exchange(t.Context(), back))
 		}, false, false},
 		"new VM": {func(t *testing.T, n *trailNode) {
 			n.replaceImage(t)
 			m := pair.New(pair.Config{Pair: "g", Self: "a"})
-			m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: witness.Record{Pair: "g", Generation: 3, Speaker: "a", Ended: true, Reason: "deleted by an operator: ended"}}})
+			m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: witness.Record{Pair: "g", Generation: 3, Primary: "a", Ended: true, Reason: "deleted by an operator: ended"}}})
 			n.Moved(m, pair.Stopped)
 		}, false, true},
 	} {

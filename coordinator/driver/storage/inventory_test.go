@@ -71,7 +71,7 @@ func TestDifferenceStaysUntilAPersonChooses(t *testing.T) {
 		if keeps, _ := r.Keeps("b"); !keeps || !strings.Contains(r.Status().Damaged, "Host b keeps its images") {
 			t.Errorf("%s: keeps %v, status %q", name, keeps, r.Status().Damaged)
 		}
-		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
+		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Primary, "" }
 		if must.OK(t, r.Repair(t.Context(), false)); r.Status().Damaged != "" {
 			t.Errorf("%s: after a repair: %q", name, r.Status().Damaged)
 		}

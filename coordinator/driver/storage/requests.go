@@ -103,7 +103,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	state, role, why := r.Where()
 	qemu := r.QEMU()
 	switch {
-	case role != pair.Speaker || qemu == nil:
+	case role != pair.Primary || qemu == nil:
 		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case slices.Equal(r.layout.Sizes(), r.layout.Configured()):
 		return []api.DiskResized{}, nil
@@ -143,14 +143,14 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	if state == pair.Protected || state == pair.Checkpointing || needsWarning {
 		blocked = nil
 	}
-	if blocked != nil && !hasConsent && role == pair.Speaker {
+	if blocked != nil && !hasConsent && role == pair.Primary {
 		return fmt.Errorf("nothing was done: host %s cannot keep its images. Free some space there, or allow to overwrite them: "+
 			"colod disk repair %s --force, or overwrite=true in the API", *blocked, r.Pair.Name)
 	}
 	r.overwrite.Store(blocked)
 	defer r.overwrite.Store(nil)
 	switch {
-	case role != pair.Speaker:
+	case role != pair.Primary:
 		return fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case r.known().Node == r.Node && blocked == nil:
 		return errors.New("the VM already runs on the disks that differed, and the other host keeps its own: see colod disk list " + r.Pair.Name)

@@ -40,7 +40,7 @@ func TestRepairKeepsWhatItReplaces(t *testing.T) {
 			state = pair.Solo
 			r.NoteRefusal("b", full)
 		}
-		r.Where = func() (pair.State, pair.Role, string) { return state, pair.Speaker, "" }
+		r.Where = func() (pair.State, pair.Role, string) { return state, pair.Primary, "" }
 		var got []bool
 		r.Ask = func(_ context.Context, a pair.Ask) error {
 			if state = pair.Solo; a.Op != pair.OpProtect {

@@ -51,7 +51,7 @@ func (r *Requests) checkSnapshotsHere() error {
 	if !r.Replicates() {
 		return errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks have snapshots")
 	}
-	if at := r.Record().Speaker; at != r.Node {
+	if at := r.Record().Primary; at != r.Node {
 		return fmt.Errorf("the VM does not run on host %s, but on %s", r.Node, cmp.Or(at, "the primary's host"))
 	}
 	return nil
@@ -293,7 +293,7 @@ func (r *Requests) Delete(ctx context.Context, name string) error {
 // otherwise nil.
 func (r *Requests) findProtectedSession() *Session {
 	state, role, _ := r.Where()
-	if role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing {
+	if role != pair.Primary || state != pair.Protected && state != pair.Checkpointing {
 		return nil
 	}
 	return r.Session()

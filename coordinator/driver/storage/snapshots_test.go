@@ -207,8 +207,8 @@ func TestListAsksANewSecondary(t *testing.T) {
 	}
 	a.Session = func() *Session { return s }
 	r := &Requests{Disks: a}
-	r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
-	r.Record = func() witness.Record { return witness.Record{Generation: 1, Speaker: "a", Standby: "b"} }
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Primary, "" }
+	r.Record = func() witness.Record { return witness.Record{Generation: 1, Primary: "a", Standby: "b"} }
 	all, err := r.Snapshots()
 	must.OK(t, err)
 	got := ""

@@ -162,7 +162,7 @@ func (k *Disks) learn(change func(*findings)) {
 // Heard takes the primary's status, which says whether the images here are damaged. It is called on
 // the pair machine's goroutine.
 func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
-	if !k.Replicates() || s.Role != pair.Speaker || m.Role() != pair.Secondary || s.Session != m.Session() {
+	if !k.Replicates() || s.Role != pair.Primary || m.Role() != pair.Secondary || s.Session != m.Session() {
 		return
 	}
 	k.learn(func(f *findings) { f.follow(k.Node, m.Partner(), s) })
@@ -216,7 +216,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	state, role, why := r.Where()
 	qemu, s := r.QEMU(), r.Session()
 	switch {
-	case role != pair.Speaker || qemu == nil:
+	case role != pair.Primary || qemu == nil:
 		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
 	case state != pair.Protected && state != pair.Checkpointing || s == nil:
 		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; %s", state.Describe(why))
@@ -419,7 +419,7 @@ func (r *Requests) keepVerified() {
 		wanted := known.isVerifyDue(site.ReadLive(r.Ctx, r.Pair).Verify, time.Now())
 		session := r.Session()
 		hasJustFailed := session == failedIn && time.Since(failedAt) < verifyLate
-		cannotVerify := role != pair.Speaker || state != pair.Protected && state != pair.Checkpointing
+		cannotVerify := role != pair.Primary || state != pair.Protected && state != pair.Checkpointing
 		if cannotVerify || !wanted || hasJustFailed || !takeVerifySlot() {
 			continue
 		}

@@ -84,7 +84,7 @@ func TestVerifyRefuses(t *testing.T) {
 		want  string
 	}{
 		{pair.Standby, pair.NoRole, "does not run on host"}, {pair.Protected, pair.Secondary, "does not run on host"},
-		{pair.Solo, pair.Speaker, "while the VM is protected"}, {pair.Syncing, pair.Speaker, "while the VM is protected"},
+		{pair.Solo, pair.Primary, "while the VM is protected"}, {pair.Syncing, pair.Primary, "while the VM is protected"},
 	} {
 		p := newTestPair()
 		p.qemu = new(platform.Running)
@@ -126,7 +126,7 @@ func TestDue(t *testing.T) {
 func TestComparisonNeedsNoSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Requests{Disks: savedNode(t, "a")}
-		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Speaker, "" }
+		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Primary, "" }
 		var begun atomic.Bool
 		r.QEMU = func() *platform.Running { begun.Store(true); return nil }
 		answering.Add(1)

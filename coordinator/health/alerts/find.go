@@ -53,7 +53,7 @@ func eachVM(find func(*view, *metrics.Pair) []match) func(*view) []match {
 	}
 }
 
-func isPrimary(st *api.PairStatus) bool { return st.Role == pair.Speaker.String() }
+func isPrimary(st *api.PairStatus) bool { return st.Role == pair.Primary.String() }
 
 // failed returns why a supervised part has failed, if it has.
 func (v *view) failed(part string) (reason string, failed bool) {

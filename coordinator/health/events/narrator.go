@@ -127,7 +127,7 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 		case pair.Note:
 			hasNote = true
 		case pair.KeepCrash:
-			if n.role == pair.Speaker { // after a dump, the VM resets itself
+			if n.role == pair.Primary { // after a dump, the VM resets itself
 				n.resetKind = timeline.Note
 			}
 		case pair.ResetVM:
@@ -168,7 +168,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		}
 		// The lost host ran the VM unprotected, so no secondary can take over. The VM is not
 		// missing if only colod was stopped, here or there.
-		if r := m.Record(); r.Speaker == ev.Peer && !r.Ended && r.Standby == "" && !n.quitting && !n.HasLeft(ev.Peer) {
+		if r := m.Record(); r.Primary == ev.Peer && !r.Ended && r.Standby == "" && !n.quitting && !n.HasLeft(ev.Peer) {
 			n.tell(timeline.Fact{Kind: timeline.Missing, Cause: timeline.HostLost, CauseHost: ev.Peer})
 		}
 	case pair.Swapped:
@@ -184,7 +184,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		switch {
 		case ev.Op == pair.OpDrain:
 			n.drained = ev.On
-		case ev.Op != pair.OpAlone || n.session == "" || n.role != pair.Speaker:
+		case ev.Op != pair.OpAlone || n.session == "" || n.role != pair.Primary:
 			// Only a request that a primary give up its secondary (OpAlone) is the cause of a
 			// change.
 		case n.saving:
@@ -194,13 +194,13 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		}
 	case pair.QEMULaunched:
 		n.adopted = ev.Outside
-		if ev.Err != "" && n.role == pair.Speaker && !n.startFailed {
+		if ev.Err != "" && n.role == pair.Primary && !n.startFailed {
 			n.startFailed = true
 			n.tell(timeline.Fact{Kind: timeline.StartFailed, Detail: ev.Err})
 		}
 	case pair.GuestReset:
 		switch {
-		case m.Role() != pair.Speaker:
+		case m.Role() != pair.Primary:
 		case n.resetKind == timeline.Note:
 			n.tell(timeline.Fact{Kind: timeline.Rebooted, Cause: timeline.Crashed, CauseHost: n.Self})
 		case n.resetKind == timeline.Reset:
@@ -215,7 +215,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 // follow handles a change of the pair machine's state.
 func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.Moved) {
 	// The primary's copy to a new secondary has ended without protecting the VM.
-	if a.From == pair.Syncing && n.role == pair.Speaker && a.Role == pair.Speaker && a.To != pair.Protected {
+	if a.From == pair.Syncing && n.role == pair.Primary && a.Role == pair.Primary && a.To != pair.Protected {
 		n.endCopy(m, ev)
 	}
 	switch a.To {
@@ -227,7 +227,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 			return
 		}
 		n.protection, n.change, n.failedCopies, n.given = protection{m.Session(), m.Partner()}, change{}, 0, ""
-		if a.Role == pair.Speaker {
+		if a.Role == pair.Primary {
 			n.tell(timeline.Fact{Kind: timeline.Protected, Host: n.partner})
 		}
 	case pair.Claiming, pair.Promoting:
@@ -237,7 +237,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 			n.endChange(now, m)
 		}
 	case pair.Stopped:
-		if n.role == pair.Speaker {
+		if n.role == pair.Primary {
 			f := n.describeStop(ev, a.Reason)
 			// The shutdown counts as downtime, unless the VM ignored the button and kept serving.
 			if n.stopping && f.Cause != timeline.KilledLate {
@@ -251,7 +251,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		// exception is a VM that is shut down with its host while the witness is unreachable: its
 		// record still names a secondary that is gone.
 		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Solo || a.From == pair.Claiming)
-		if r := m.Record(); endsWithHost || n.role == pair.Speaker && r.Speaker == n.Self && r.Standby == "" {
+		if r := m.Record(); endsWithHost || n.role == pair.Primary && r.Primary == n.Self && r.Standby == "" {
 			n.tell(timeline.Fact{Kind: timeline.Down, Cause: n.findLocalCause(m, ev), CauseHost: n.Self})
 			n.forget()
 		}
@@ -285,8 +285,8 @@ func (n *Narrator) endCopy(m *pair.Machine, ev pair.Event) {
 // beginChange notes which host had the VM, and what made this host claim or start it.
 func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 	r := m.Record()
-	if a.To == pair.Claiming && r.Speaker != n.Self && !r.Ended {
-		n.from = r.Speaker
+	if a.To == pair.Claiming && r.Primary != n.Self && !r.Ended {
+		n.from = r.Primary
 	}
 	// A new colod has found its primary's QEMU running, and the ownership record still names a
 	// secondary. That secondary is lost through the restart of colod.
@@ -355,7 +355,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 	_, poweredOff := ev.(pair.VMShutdown)
 	switch kill := pair.FindKill(reason); {
 	// IsReleased needs an ownership record, so it gets the one that will be stored.
-	case pair.IsReleased(witness.Record{Speaker: n.Self, Ended: true, Reason: reason}):
+	case pair.IsReleased(witness.Record{Primary: n.Self, Ended: true, Reason: reason}):
 		f.Kind = timeline.Released
 	case kill == pair.KilledLate:
 		f.Cause = timeline.KilledLate
@@ -381,7 +381,7 @@ func (n *Narrator) describeStop(ev pair.Event, reason string) timeline.Fact {
 func (n *Narrator) followPause(m *pair.Machine, ev pair.Event) {
 	_, found := ev.(pair.QEMUFound)
 	switch {
-	case m.Role() != pair.Speaker || found:
+	case m.Role() != pair.Primary || found:
 		n.paused = m.HeldStill()
 	case !n.paused && m.HeldStill() && m.Paused():
 		n.paused = true
@@ -403,9 +403,9 @@ func (n *Narrator) followRecord(m *pair.Machine, ev pair.Event) {
 		n.lostOn = ""
 	} else if !old.Exists() && !swapped {
 		// This is the first record that this colod sees, and this host has not written it.
-		n.lostOn = r.Speaker
+		n.lostOn = r.Primary
 	}
-	if m.Deleted() && !n.deleted && swapped && r.Speaker == n.Self {
+	if m.Deleted() && !n.deleted && swapped && r.Primary == n.Self {
 		n.tell(timeline.Fact{Kind: timeline.Deleted})
 	}
 	n.record, n.deleted = r, m.Deleted()

@@ -33,7 +33,7 @@ func (s *series) addSpent(length time.Duration, p *Pair) {
 }
 
 func isProtectedPrimary(st *api.PairStatus) bool {
-	return st.Protected() && st.Role == pair.Speaker.String()
+	return st.Protected() && st.Role == pair.Primary.String()
 }
 
 func diskBytes(st *api.PairStatus) uint64 {

@@ -95,7 +95,7 @@ func (s *Sizes) Follow(now Size) { s.learn(func(l Last) Last { return l.Follow(n
 func (s *Sizes) Heard(m *pair.Machine, st pair.Status) {
 	// A host without a QEMU sends no size. A status of an older generation is from a former
 	// primary.
-	fromPrimary := st.Role == pair.Speaker && st.Memory != 0 && m.Role() != pair.Speaker &&
+	fromPrimary := st.Role == pair.Primary && st.Memory != 0 && m.Role() != pair.Primary &&
 		st.Generation >= m.Record().Generation
 	if fromPrimary {
 		s.Follow(Size{Memory: st.Memory, SMP: st.SMP})

@@ -24,7 +24,7 @@ func (s *site) start(name, installation string, saved History) *Tracker {
 func (s *site) write(t *Tracker, next Record, w Write) {
 	t.Observe(s.record)
 	t.NoteSaved(t.Report())
-	next.Generation, next.Speaker = s.record.Generation+1, t.Self.Name
+	next.Generation, next.Primary = s.record.Generation+1, t.Self.Name
 	next.Reason = "why" + t.Stamp(next, w)
 	s.record = next
 	t.Observe(next)
@@ -63,7 +63,7 @@ func TestNotesLostInPowerCut(t *testing.T) {
 	b.NoteSaved(saved)
 	for range 3 * maxTail {
 		b.Leave()
-		next := Record{Generation: s.record.Generation + 1, Speaker: "b"}
+		next := Record{Generation: s.record.Generation + 1, Primary: "b"}
 		next.Reason = b.Stamp(next, Write{HasQEMU: true})
 		s.record = next
 		b.Observe(next)
@@ -147,7 +147,7 @@ func keepsImage(target, source *Tracker) bool {
 // TestRecordWithoutMark: hosts whose stored data has no history start the VM, and protect it again
 // without keeping an image.
 func TestRecordWithoutMark(t *testing.T) {
-	s := &site{record: Record{Generation: 9, Speaker: "a", Standby: "b", Reason: "protected by b"}}
+	s := &site{record: Record{Generation: 9, Primary: "a", Standby: "b", Reason: "protected by b"}}
 	a, b := s.start("a", "A", History{}), s.start("b", "B", History{})
 	if why := a.ObjectToStart() + b.ObjectToStart(); why != "" {
 		t.Fatal(why)
@@ -182,7 +182,7 @@ func TestNamesakeVM(t *testing.T) {
 	if now.NoteVM(&vmid.VMIdentity{ID: "now"}); !strings.Contains(now.ObjectToStart(), "another VM") {
 		t.Errorf("the other VM's record: %q", now.ObjectToStart())
 	}
-	s.record = Record{Generation: 9, Speaker: "b", Reason: "without a mark"}
+	s.record = Record{Generation: 9, Primary: "b", Reason: "without a mark"}
 	b := s.start("b", "B", History{})
 	b.NoteVM(&vmid.VMIdentity{ID: "now"})
 	s.claim(b, Write{})
@@ -193,7 +193,7 @@ func TestNamesakeVM(t *testing.T) {
 
 // TestStoredMark: this text is in witnesses. Some of them have it in later records too.
 func TestStoredMark(t *testing.T) {
-	r := Record{Generation: 4, Speaker: "a", Ended: true, Reason: `ended #identity{"generation":4,"run":7,"epochs":["3.x"],` +
+	r := Record{Generation: 4, Primary: "a", Ended: true, Reason: `ended #identity{"generation":4,"run":7,"epochs":["3.x"],` +
 		`"hosts":[{"name":"b","id":"B","epoch":"3.x"}],"replaced":[{"name":"b","id":"OLD"}],"later":1}`}
 	b, old := (&site{record: r}).start("b", "B", History{Epochs: []Epoch{"3.x"}}), (&site{record: r}).start("b", "OLD", History{})
 	if !b.HasLastState() || b.IsReplaced() || !old.IsReplaced() || StripMark(r.Reason) != "ended" {
@@ -210,7 +210,7 @@ func FuzzMark(f *testing.F) {
 	f.Add(s.record.Reason, false)
 	f.Add(` #identity{"generation":2,"run":1,"epochs":["","18446744073709551615.x"],"hosts":[{}]}`, true)
 	f.Fuzz(func(t *testing.T, reason string, overrules bool) {
-		s := &site{record: Record{Generation: 2, Speaker: "a", Standby: "b", Reason: reason}, runs: 100}
+		s := &site{record: Record{Generation: 2, Primary: "a", Standby: "b", Reason: reason}, runs: 100}
 		b := s.start("b", "B", History{})
 		_ = b.ObjectToStart() + b.ExplainParted()
 		s.claim(b, Write{Overrules: overrules})

@@ -10,7 +10,7 @@ import (
 type Record struct {
 	Pair             string
 	Generation       uint64
-	Speaker, Standby string
+	Primary, Standby string
 	Ended            bool
 	Reason           string
 }

@@ -103,7 +103,7 @@ func (t *Tracker) Observe(r Record) {
 		return
 	}
 	t.record, t.mark = r, parseMark(r)
-	if r.Speaker != t.Self.Name {
+	if r.Primary != t.Self.Name {
 		t.over = 0
 	}
 	if t.mark == nil {
@@ -136,7 +136,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	switch {
 	case t.isOff():
 		return ""
-	case next.Speaker != t.Self.Name: // the VM is given back, and its host knows its own history
+	case next.Primary != t.Self.Name: // the VM is given back, and its host knows its own history
 		return formatMark(&mark{Generation: next.Generation, Yield: w.Yield, Replaced: t.history.Replaced})
 	case !w.Overrules:
 		t.catchUp()
@@ -150,7 +150,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 		t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))
 	}
 	// Writes that were still on their way when the primary ended count as unheard ones.
-	endsHere := next.Ended && !t.record.Ended && t.record.Speaker == t.Self.Name
+	endsHere := next.Ended && !t.record.Ended && t.record.Primary == t.Self.Name
 	if endsHere && t.LacksWrites != nil && t.LacksWrites() {
 		t.Cut()
 		t.End()
@@ -226,7 +226,7 @@ func (t *Tracker) enroll(o Holder) {
 // this machine.
 func (t *Tracker) notePredecessor(hasQEMU bool) {
 	switch m := t.mark; {
-	case m == nil || m.Run == t.Run || t.record.Speaker != t.Self.Name:
+	case m == nil || m.Run == t.Run || t.record.Primary != t.Self.Name:
 	case hasQEMU:
 		t.over = m.Over
 	default:
@@ -245,7 +245,7 @@ func (t *Tracker) catchUp() {
 		if t.Follow(); h.Head() == m.Head() {
 			return
 		}
-	case t.record.Speaker == t.Self.Name && (h.Head() == "" || slices.Contains(m.Epochs, h.Head())):
+	case t.record.Primary == t.Self.Name && (h.Head() == "" || slices.Contains(m.Epochs, h.Head())):
 	case t.wasOldSecondary() && t.HasLastState():
 	default:
 		return
@@ -264,7 +264,7 @@ func (t *Tracker) Follow() {
 		return
 	}
 	t.open, t.pending, t.named = false, "", t.record.Generation
-	if r := t.peers[t.record.Speaker]; r != nil && t.mark != nil && r.Head() == t.mark.Head() {
+	if r := t.peers[t.record.Primary]; r != nil && t.mark != nil && r.Head() == t.mark.Head() {
 		replaced := t.history.Replaced
 		t.history = r.History
 		t.history.Unheard = "" // those writes are the primary's

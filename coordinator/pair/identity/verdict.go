@@ -38,15 +38,15 @@ func (t *Tracker) ObjectToStart() string {
 	case t.isAnotherVM(m) && (t.HasDisks || !r.Ended):
 		return "the ownership record is that of another VM named " + t.Pair + ": check that no other site uses this witness with the same prefix"
 	case !t.HasDisks:
-	case r.Speaker == t.Self.Name && t.history.Head() == "" && !t.fitsAsPrimary():
+	case r.Primary == t.Self.Name && t.history.Head() == "" && !t.fitsAsPrimary():
 		return "the VM ran last on a host of this name, but colod has no history of the disks here. If only files in state_dir were lost, a start here with --force loses nothing"
-	case r.Speaker == t.Self.Name:
+	case r.Primary == t.Self.Name:
 		if !t.fitsAsPrimary() {
 			return fmt.Sprintf("the VM ran on a host named %s since it used the disks here: "+
-				"this machine was set back from a backup, or another one has its name", r.Speaker)
+				"this machine was set back from a backup, or another one has its name", r.Primary)
 		}
 	case (r.Standby == t.Self.Name || r.Ended) && !t.wasOldSecondary() && !slices.Contains(t.history.Epochs, m.Head()):
-		return "the disks here are older than those of host " + r.Speaker
+		return "the disks here are older than those of host " + r.Primary
 	}
 	if !t.HasDisks || t.isOff() {
 		return ""
@@ -119,7 +119,7 @@ func (t *Tracker) wasOldSecondary() bool {
 // confirmed writes until then. The record of a VM that has ended names no secondary.
 func (t *Tracker) HasLastState() bool {
 	switch r := &t.record; {
-	case !r.Ended || r.Speaker == t.Self.Name:
+	case !r.Ended || r.Primary == t.Self.Name:
 		return false
 	case t.wasOldSecondary():
 		return t.heir != 0 && t.heir == r.Generation-1
@@ -131,14 +131,14 @@ func (t *Tracker) HasLastState() bool {
 // as the primary. That run may be alive, so this run must write the record itself before it runs
 // the VM.
 func (t *Tracker) IsOfAnotherRun() bool {
-	return t.isYieldedTo() || t.mark != nil && t.mark.Run != 0 && t.mark.Run != t.Run && t.record.Speaker == t.Self.Name
+	return t.isYieldedTo() || t.mark != nil && t.mark.Run != 0 && t.mark.Run != t.Run && t.record.Primary == t.Self.Name
 }
 
 // IsUsurped reports whether another machine with this host's name has written r directly over this
 // run's record, without a person or another host having a part in that. The copy of the VM that
 // runs here is then the right one, so this run writes its record again.
 func (t *Tracker) IsUsurped(r Record) bool {
-	if t.named == 0 || r.Generation <= t.named || r.Speaker != t.Self.Name || t.record.Speaker != t.Self.Name || t.record.Ended {
+	if t.named == 0 || r.Generation <= t.named || r.Primary != t.Self.Name || t.record.Primary != t.Self.Name || t.record.Ended {
 		return false
 	}
 	if m := parseMark(r); m != nil {
@@ -152,15 +152,15 @@ func (t *Tracker) IsUsurped(r Record) bool {
 func (t *Tracker) NamesAnotherMachine(hasQEMU bool) bool {
 	r, m := &t.record, t.mark
 	switch {
-	case m == nil || m.Run == 0 || m.Run == t.Run || r.Speaker != t.Self.Name && r.Standby != t.Self.Name:
+	case m == nil || m.Run == 0 || m.Run == t.Run || r.Primary != t.Self.Name && r.Standby != t.Self.Name:
 		return false
 	case slices.Contains(m.Replaced, t.Self):
 		return true
 	case t.named == 0:
 		// A QEMU that was found running is better proof than the saved history, which may have been
 		// lost while that QEMU ran.
-		return !hasQEMU && r.Speaker == t.Self.Name && t.HasDisks && !t.fitsAsPrimary()
-	case r.Speaker == t.Self.Name:
+		return !hasQEMU && r.Primary == t.Self.Name && t.HasDisks && !t.fitsAsPrimary()
+	case r.Primary == t.Self.Name:
 		return r.Generation >= t.named // equal after the witness was restored
 	}
 	return m.Head() != t.history.Head() && r.Generation > t.named
@@ -247,6 +247,6 @@ func (t *Tracker) explainParted(others []string) string {
 // NeedsChoice reports whether the disks here are parted from those of another host, or are newer
 // than those of the host that the record names as the primary.
 func (t *Tracker) NeedsChoice() bool {
-	primary := t.peers[t.record.Speaker]
+	primary := t.peers[t.record.Primary]
 	return t.ExplainParted() != "" || t.HasDisks && primary != nil && !primary.covers(&t.history)
 }

@@ -36,7 +36,7 @@ func (t *Tracker) OfferYield(host string, heir uint64) *Yield {
 }
 
 func (t *Tracker) isYieldedTo() bool {
-	return t.mark != nil && t.mark.Yield != nil && t.record.Speaker == t.Self.Name
+	return t.mark != nil && t.mark.Yield != nil && t.record.Primary == t.Self.Name
 }
 
 // TakesYield reports whether the newest record yields to this host, and the disks here have all

@@ -4,7 +4,7 @@ import "testing"
 
 // yield has from write the record for to, as after a claim in which it has released nothing.
 func (s *site) yield(from, to *Tracker, y *Yield) {
-	next := Record{Generation: s.record.Generation + 1, Speaker: to.Self.Name}
+	next := Record{Generation: s.record.Generation + 1, Primary: to.Self.Name}
 	next.Reason = "why" + from.Stamp(next, Write{Yield: y})
 	s.record = next
 	from.Observe(next)

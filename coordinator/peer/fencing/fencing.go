@@ -74,7 +74,7 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 // isNamed reports whether, by the ownership record, the host may still run a copy of the VM.
 func isNamed(r witness.Record, host string) bool {
 	if r.Ended { // a VM that colod has released keeps running
-		return r.Speaker == host && pair.IsReleased(r)
+		return r.Primary == host && pair.IsReleased(r)
 	}
-	return r.Speaker == host || r.Standby == host
+	return r.Primary == host || r.Standby == host
 }

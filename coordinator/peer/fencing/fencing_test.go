@@ -29,12 +29,12 @@ func TestWhatSparesAHost(t *testing.T) {
 		isFenced bool
 	}{
 		"a VM that has never run": {isFenced: true},
-		"a VM of other hosts":     {witness.Record{Speaker: "a", Standby: "c"}, nil, true},
-		"a stopped VM":            {witness.Record{Speaker: "b", Ended: true}, nil, true},
-		"an unprotected VM":       {last: witness.Record{Speaker: "b"}},
-		"a released VM":           {last: witness.Record{Speaker: "b", Ended: true, Reason: pair.ReleasedOn("b")}},
-		"an unclaimed primary":    {last: witness.Record{Speaker: "b", Standby: "a"}},
-		"an unclaimed secondary":  {last: witness.Record{Speaker: "c", Standby: "b"}},
+		"a VM of other hosts":     {witness.Record{Primary: "a", Standby: "c"}, nil, true},
+		"a stopped VM":            {witness.Record{Primary: "b", Ended: true}, nil, true},
+		"an unprotected VM":       {last: witness.Record{Primary: "b"}},
+		"a released VM":           {last: witness.Record{Primary: "b", Ended: true, Reason: pair.ReleasedOn("b")}},
+		"an unclaimed primary":    {last: witness.Record{Primary: "b", Standby: "a"}},
+		"an unclaimed secondary":  {last: witness.Record{Primary: "c", Standby: "b"}},
 		"no witness":              {err: errors.New("no answer")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestWhatSparesAHost(t *testing.T) {
 				if vm == "i" {
 					return c.last, c.err
 				}
-				return witness.Record{Speaker: "a"}, nil
+				return witness.Record{Primary: "a"}, nil
 			}).Pass(t.Context(), "b", nil, func() error { hasRun = true; return nil })
 			if isSpared := !c.isFenced && c.err == nil; hasRun != c.isFenced || errors.Is(err, ErrSpared) != isSpared || (err == nil) != c.isFenced {
 				t.Errorf("%s: fenced %t, %v", name, hasRun, err)
@@ -65,9 +65,9 @@ func TestOnlyTheWinnerOfAllFences(t *testing.T) {
 				wins[i], commands[i] = make(chan bool, len(vms)), make(chan bool, len(vms))
 				g := newGate(func(vm string) (witness.Record, error) {
 					if winner, isWon := winners.Load(vm); isWon {
-						return witness.Record{Speaker: winner.(string)}, nil
+						return witness.Record{Primary: winner.(string)}, nil
 					}
-					return witness.Record{Speaker: "a", Standby: "b"}, nil
+					return witness.Record{Primary: "a", Standby: "b"}, nil
 				})
 				for _, vm := range vms {
 					delay := time.Duration(random.Int64N(int64(2 * time.Second)))

@@ -83,15 +83,15 @@ func TestTwoContenders(t *testing.T) {
 		if g != uint64(i+1) {
 			t.Fatalf("entry %d of the history is generation %d", i, g)
 		}
-		won[st.Record.Speaker]++
+		won[st.Record.Primary]++
 		told := winners[g]
 		switch {
 		case len(told) > 1:
 			t.Fatalf("generation %d has winners %v", g, told)
-		case len(told) == 1 && told[0] != st.Record.Speaker:
-			t.Fatalf("generation %d: %s was told that it has won, etcd says %s", g, told[0], st.Record.Speaker)
-		case len(told) == 0 && !slices.Contains(maybe[g], st.Record.Speaker):
-			t.Fatalf("generation %d: %s won and was told something else", g, st.Record.Speaker)
+		case len(told) == 1 && told[0] != st.Record.Primary:
+			t.Fatalf("generation %d: %s was told that it has won, etcd says %s", g, told[0], st.Record.Primary)
+		case len(told) == 0 && !slices.Contains(maybe[g], st.Record.Primary):
+			t.Fatalf("generation %d: %s won and was told something else", g, st.Record.Primary)
 		}
 	}
 	if unknown == 0 || lost == 0 {

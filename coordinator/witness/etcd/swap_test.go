@@ -74,8 +74,8 @@ func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 		"two VMs":              {record("p", 1, "a", ""), record("q", 2, "a", "")},
 		"name with a slash":    {witness.Record{}, record("p/q", 1, "a", "")},
 		"no name":              {witness.Record{}, record("", 1, "a", "")},
-		"more than a record":   {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Speaker: "a", Reason: strings.Repeat("x", maxRecord)}},
-		"ended with a standby": {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Speaker: "a", Standby: "b", Ended: true}},
+		"more than a record":   {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Reason: strings.Repeat("x", maxRecord)}},
+		"ended with a standby": {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Standby: "b", Ended: true}},
 	} {
 		_, err := a.Swap(within(t, longEnough), tc.prev, tc.next)
 		if err == nil || errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
@@ -103,7 +103,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	a, ctx := c.open(t), within(t, longEnough)
 	const value = `{"format":"colod-record-1","record":{"pair":"p","generation":7,"speaker":"a","standby":"b","ended":false,"reason":"",` +
 		`"added":[%d]},"writer":"w","more":{}}`
-	prev, next := witness.Record{Pair: "p", Generation: 7, Speaker: "a", Standby: "b"}, witness.Record{Pair: "p", Generation: 8, Speaker: "b"}
+	prev, next := witness.Record{Pair: "p", Generation: 7, Primary: "a", Standby: "b"}, witness.Record{Pair: "p", Generation: 8, Primary: "b"}
 	c.put(t, a, a.recordKey("p"), fmt.Sprintf(value, 1))
 	if got, err := a.Get(ctx, "p"); err != nil || got != prev {
 		t.Fatalf("read %v: %v", got, err)
@@ -202,7 +202,7 @@ func TestRecordThatWentBack(t *testing.T) {
 		}
 	}
 	now, err := a.Get(within(t, longEnough), "p")
-	if err != nil || m.State() != pair.Solo || now.Speaker != "b" || now.Generation != 3 {
+	if err != nil || m.State() != pair.Solo || now.Primary != "b" || now.Generation != 3 {
 		t.Errorf("%s: %s; record %v, %v", m.State(), m.Reason(), now, err)
 	}
 }
@@ -409,7 +409,7 @@ func TestSwapsWhileSpaceEnds(t *testing.T) {
 	for i := range pairs {
 		wg.Go(func() {
 			for refused[i].Generation == 0 {
-				next := witness.Record{Pair: fmt.Sprintf("p%d", i), Generation: last[i].Generation + 1, Speaker: "a", Reason: reason}
+				next := witness.Record{Pair: fmt.Sprintf("p%d", i), Generation: last[i].Generation + 1, Primary: "a", Reason: reason}
 				_, err := a.Swap(within(t, longEnough), last[i], next)
 				switch {
 				case err == nil:

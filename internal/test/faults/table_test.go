@@ -360,7 +360,7 @@ var pages = []page{
 			{"accept-without-a-host", "TestRefusals", "new witness, step 1: each host must answer",
 				"force || len(s.missing) == 0", "true"},
 			{"accept-skips-named-hosts", "TestRefusals", "new witness, step 1: the hosts of a record are asked",
-				"queue = append(queue, record.Speaker, record.Standby)", ""},
+				"queue = append(queue, record.Primary, record.Standby)", ""},
 			{"accept-uses-first-reports", "TestNewestRecordAfterTheMoveCounts", "new witness, step 3: only the reports after the move count",
 				"s.reports[name], err = site.Ask(ctx, name, &move)", "_, err = site.Ask(ctx, name, &move)"},
 			{"accept-takes-older-record", "TestNewestRecordAfterTheMoveCounts", "new witness, step 4: the newest record is written",
@@ -374,7 +374,7 @@ var pages = []page{
 		}},
 		{"coordinator/pair/internal/ownership/tracker.go", []fault{
 			{"alone-with-secondary", "TestMayRunAlone", "rule 3: alone only by a record without a secondary",
-				`r.Speaker == t.self && r.Standby == "" &&`, "r.Speaker == t.self &&"},
+				`r.Primary == t.self && r.Standby == "" &&`, "r.Primary == t.self &&"},
 			{"alone-despite-late-write", "TestMayRunAlone", "a read decides nothing while an own write may arrive",
 				"&& !t.unconfirmed.possible &&", "&&"},
 			{"alone-by-outdated-record", "TestMayRunAlone", "no host becomes primary by an outdated record",
@@ -382,7 +382,7 @@ var pages = []page{
 			{"alone-by-other-run", "TestRecordOfAnotherRun", "a record of another run is written again first",
 				"&& !t.Identity.IsOfAnotherRun()", ""},
 			{"claim-by-anybody", "TestOnlyNamedHostsClaim", "rule 5: only a host that the record names may try",
-				"!t.Record.Exists() || t.Record.Speaker == t.self || t.Record.Standby == t.self", "true"},
+				"!t.Record.Exists() || t.Record.Primary == t.self || t.Record.Standby == t.self", "true"},
 			{"late-answer-learned", "TestMayRunAlone", "a late answer does not replace a newer record",
 				"t.Known && r.Generation < t.Record.Generation", "false"},
 		}},
@@ -792,7 +792,7 @@ var pages = []page{
 			{"host-removed-despite-vm", "TestObstacleKeepsAHost", "a host on which a VM depends is not removed",
 				"len(obstacles) > 0 && !q.Force", "false"},
 			{"primary-is-no-obstacle", "TestHostStaysWhileAVMDependsOnIt", "a VM depends on the host of its primary",
-				"case !record.Ended && record.Speaker == host:", "case false:"},
+				"case !record.Ended && record.Primary == host:", "case false:"},
 			{"old-disks-count", "TestHostStaysWhileAVMDependsOnIt", "another host's disks count only by the present record",
 				"held[name] == record.Generation", "held[name] != 0"},
 			{"lost-host-holds-nothing", "TestHostStaysWhileAVMDependsOnIt", "a lost host may have the only disks",
@@ -802,7 +802,7 @@ var pages = []page{
 		}},
 		{"coordinator/roster/start.go", []fault{
 			{"pending-under-running-vm", "TestVMIsOffOnlyIfNoOtherHostCanRunIt", "pending settings apply only while no other host can run the VM",
-				`&& (!record.Exists() || record.Ended || record.Speaker == r.cfg.Node && record.Standby == "")`, "&& (true || record.Ended)"},
+				`&& (!record.Exists() || record.Ended || record.Primary == r.cfg.Node && record.Standby == "")`, "&& (true || record.Ended)"},
 		}},
 		{"coordinator/host/preflight/qemu.go", []fault{
 			{"trial-opens-host-resources", "TestTrialGetsNothingOfTheRunningVM", "the trial opens no socket or log of the running VM",
@@ -1008,7 +1008,7 @@ var pages = []page{
 		}},
 		{"cmd/internal/admin/vmimport/witness.go", []fault{
 			{"export-old-disks", "TestWitnessConfirmsNewest", "an export needs the witness's word that this host ran the VM last",
-				"r.Exists() && r.Speaker != cfg.Node", "r.Exists() && false"},
+				"r.Exists() && r.Primary != cfg.Node", "r.Exists() && false"},
 		}},
 		{"cmd/internal/admin/setup/cluster.go", []fault{
 			{"witness-on-host", "TestWitnessNeedsItsOwnMachine", "setup refuses a witness on one of the hosts",

@@ -58,8 +58,8 @@ func (j *Job) Check(ctx context.Context) (err error) {
 		return fmt.Errorf("%s describes a VM %s, which colod does not know yet: 'colod reload' starts it, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
 	}
 	for _, p := range j.Pairs {
-		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Speaker != self.Name {
-			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is host %s: %s", name, r.Speaker, from.adviseOtherName()))
+		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Primary != self.Name {
+			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is host %s: %s", name, r.Primary, from.adviseOtherName()))
 		}
 	}
 	options := j.Options.Options

@@ -208,8 +208,8 @@ func refuseLiving(p registry.Pair, name, self string) error {
 	if p.Name != name {
 		return nil
 	}
-	if r := p.Record; r.Exists() && !r.Ended && r.Speaker != self {
-		return fmt.Errorf("the witness has a VM %s whose primary is host %s: run this command there, or choose another name", name, r.Speaker)
+	if r := p.Record; r.Exists() && !r.Ended && r.Primary != self {
+		return fmt.Errorf("the witness has a VM %s whose primary is host %s: run this command there, or choose another name", name, r.Primary)
 	}
 	for _, v := range p.Views {
 		if v.Node != self && p.Record.Exists() && time.Since(v.Updated) < time.Minute {

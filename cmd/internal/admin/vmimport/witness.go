@@ -27,8 +27,8 @@ func ConfirmNewest(ctx context.Context, cfg *config.Config, name string) error {
 	switch r, err := readRecord(ctx, cfg, name); {
 	case err != nil:
 		return fmt.Errorf("cannot ask the witness whether this host has the newest disks: %w", err)
-	case r.Exists() && r.Speaker != cfg.Node:
-		return fmt.Errorf("the disks of this host may be out of date, because the witness names host %s as the last one that ran the VM: run the command there", r.Speaker)
+	case r.Exists() && r.Primary != cfg.Node:
+		return fmt.Errorf("the disks of this host may be out of date, because the witness names host %s as the last one that ran the VM: run the command there", r.Primary)
 	}
 	return nil
 }

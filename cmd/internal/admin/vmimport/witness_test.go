@@ -31,9 +31,9 @@ func TestWitnessConfirmsNewest(t *testing.T) {
 		record witness.Record
 		want   string
 	}{
-		{witness.Record{Speaker: "b", Standby: "a"}, "names host b"},
-		{witness.Record{Speaker: "b", Ended: true}, "names host b"},
-		{witness.Record{Speaker: "a", Ended: true}, ""},
+		{witness.Record{Primary: "b", Standby: "a"}, "names host b"},
+		{witness.Record{Primary: "b", Ended: true}, "names host b"},
+		{witness.Record{Primary: "a", Ended: true}, ""},
 	} {
 		c.record.Pair, c.record.Generation = "web1", last.Generation+1
 		last, err = file.Swap(t.Context(), last, c.record)

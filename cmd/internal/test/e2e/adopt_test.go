@@ -132,7 +132,7 @@ func TestAdopt(t *testing.T) {
 		if err := syscall.Kill(got.PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		awaitSpeaker(t, l, st)
+		awaitPrimary(t, l, st)
 		st = awaitRoles(t, l, lab.NodeB, lab.NodeA)
 		patient(t, st.VM.PID, true) // again, after the haste of its takeover
 		check("its VM killed")

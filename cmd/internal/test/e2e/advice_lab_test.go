@@ -126,7 +126,7 @@ func (a *adviceLab) measure(tr trial, done func(rounds int, got tally) bool) (go
 // are written.
 func (a *adviceLab) countDivergences() tally {
 	must.OK(a.t, a.Checkpoint(a.t.Context()))
-	c, st := a.speaker()
+	c, st := a.primary()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		stats, err := c.ReportStats(a.t.Context(), st.Pair)
 		must.OK(a.t, err)
@@ -167,8 +167,8 @@ func (a *adviceLab) runScript(script string, starve time.Duration) {
 
 // restartDaemons lets both hosts read their configuration.
 func (a *adviceLab) restartDaemons() {
-	speaker := a.protected().Speaker
-	for _, node := range []string{other(speaker), speaker} {
+	primary := a.protected().Speaker
+	for _, node := range []string{other(primary), primary} {
 		fault(a.t, a.Lab, lab.RestartColod, node)
 	}
 }

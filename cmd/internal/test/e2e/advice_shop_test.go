@@ -131,7 +131,7 @@ func followAdviceInShop(t *testing.T) {
 		if lost := c.findLost(); len(lost) > 0 {
 			t.Errorf("the takeover has lost %s", strings.Join(lost, ", "))
 		}
-		if after, _ := awaitSpeaker(t, a.Lab, st); after.Speaker == st.Speaker {
+		if after, _ := awaitPrimary(t, a.Lab, st); after.Speaker == st.Speaker {
 			t.Fatalf("%s is still the primary", st.Speaker)
 		}
 		t.Logf("%d logins and %d orders are checked", len(c.sessions), len(c.orders))

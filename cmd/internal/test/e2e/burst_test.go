@@ -38,6 +38,6 @@ func TestBurstOfNewMemory(t *testing.T) {
 	}
 
 	fault(t, l, lab.KillQEMU, before.Speaker)
-	awaitSpeaker(t, l, before)
+	awaitPrimary(t, l, before)
 	must.OK(t, l.Files().Check(t.Context(), map[client.File]int64{file: size}))
 }

@@ -51,7 +51,7 @@ func TestTwoCards(t *testing.T) {
 			}
 			fault(t, l, lab.KillQEMU, now.Speaker)
 			mark()
-			after, d := awaitSpeaker(t, l, now)
+			after, d := awaitPrimary(t, l, now)
 			t.Logf("%s -> %s after %v: %s", now.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 		})
 		t.Logf("clients heard nothing for %.0f ms; longest pause, the new twin's start included: %.0f ms", gap, longest)

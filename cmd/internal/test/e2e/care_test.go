@@ -107,7 +107,7 @@ func TestCare(t *testing.T) {
 	}
 	said := slow(other(before.Speaker), "taken-over", func(*exec.Cmd) {
 		fault(t, l, lab.KillQEMU, before.Speaker)
-		awaitSpeaker(t, l, before)
+		awaitPrimary(t, l, before)
 	})
 	if !strings.Contains(said, "start the backup again") {
 		t.Errorf("a backup in a takeover says %q", said)

@@ -300,27 +300,27 @@ func TestDiskFaults(t *testing.T) {
 	f := faultUp(t)
 	for _, c := range []struct {
 		name string
-		do   func(f *faultLab, t *testing.T, speaker, secondary string)
+		do   func(f *faultLab, t *testing.T, primary, secondary string)
 	}{
-		{"the-secondary's-is-full", func(f *faultLab, t *testing.T, speaker, secondary string) {
-			f.brokenSecondary(t, speaker, secondary, f.bad[secondary].fill, f.bad[secondary].room, "o space left on device")
+		{"the-secondary's-is-full", func(f *faultLab, t *testing.T, primary, secondary string) {
+			f.brokenSecondary(t, primary, secondary, f.bad[secondary].fill, f.bad[secondary].room, "o space left on device")
 		}},
-		{"the-secondary's-fails", func(f *faultLab, t *testing.T, speaker, secondary string) {
-			f.brokenSecondary(t, speaker, secondary, func() { f.bad[secondary].fail(true) }, func() { f.bad[secondary].fail(false) }, "nput/output error")
+		{"the-secondary's-fails", func(f *faultLab, t *testing.T, primary, secondary string) {
+			f.brokenSecondary(t, primary, secondary, func() { f.bad[secondary].fail(true) }, func() { f.bad[secondary].fail(false) }, "nput/output error")
 		}},
-		{"the-speaker's-is-full", func(f *faultLab, t *testing.T, speaker, secondary string) {
-			f.brokenSpeaker(t, speaker, secondary, f.bad[speaker].fill, f.bad[speaker].room, "o space left on device")
+		{"the-speaker's-is-full", func(f *faultLab, t *testing.T, primary, secondary string) {
+			f.brokenPrimary(t, primary, secondary, f.bad[primary].fill, f.bad[primary].room, "o space left on device")
 		}},
-		{"the-speaker's-fails", func(f *faultLab, t *testing.T, speaker, secondary string) {
-			f.brokenSpeaker(t, speaker, secondary, func() { f.bad[speaker].fail(true) }, func() { f.bad[speaker].fail(false) }, "nput/output error")
+		{"the-speaker's-fails", func(f *faultLab, t *testing.T, primary, secondary string) {
+			f.brokenPrimary(t, primary, secondary, func() { f.bad[primary].fail(true) }, func() { f.bad[primary].fail(false) }, "nput/output error")
 		}},
-		{"the-secondary's-stalls", func(f *faultLab, t *testing.T, speaker, secondary string) {
+		{"the-secondary's-stalls", func(f *faultLab, t *testing.T, primary, secondary string) {
 			mend := func() {}
-			f.brokenSecondary(t, speaker, secondary, func() { mend = f.bad[secondary].stall() }, func() { mend() }, "the disk of host "+secondary+" does not respond")
+			f.brokenSecondary(t, primary, secondary, func() { mend = f.bad[secondary].stall() }, func() { mend() }, "the disk of host "+secondary+" does not respond")
 		}},
-		{"the-speaker's-stalls", func(f *faultLab, t *testing.T, speaker, secondary string) {
+		{"the-speaker's-stalls", func(f *faultLab, t *testing.T, primary, secondary string) {
 			mend := func() {}
-			f.brokenSpeaker(t, speaker, secondary, func() { mend = f.bad[speaker].stall() }, func() { mend() }, "does not answer")
+			f.brokenPrimary(t, primary, secondary, func() { mend = f.bad[primary].stall() }, func() { mend() }, "does not answer")
 		}},
 		{"connection-lost", (*faultLab).lostConnection},
 		{"alone-and-full", (*faultLab).aloneAndFull},
@@ -343,41 +343,41 @@ func TestDiskFaults(t *testing.T) {
 }
 
 // brokenSecondary: the secondary's host cannot write.
-func (f *faultLab) brokenSecondary(t *testing.T, speaker, secondary string, hurt, mend func(), says string) {
+func (f *faultLab) brokenSecondary(t *testing.T, primary, secondary string, hurt, mend func(), says string) {
 	t.Helper()
 	since := time.Now()
 	hurt()
 	await := f.written(t)
-	f.awaitEvent(t, speaker, since, says)
+	f.awaitEvent(t, primary, since, says)
 	await()
 	mend()
-	if now := status(t, f.Lab); now.Speaker != speaker {
-		t.Errorf("node %s speaks, %s did: its disk is well", now.Speaker, speaker)
+	if now := status(t, f.Lab); now.Speaker != primary {
+		t.Errorf("node %s speaks, %s did: its disk is well", now.Speaker, primary)
 	}
 }
 
-// brokenSpeaker: the primary's host cannot write: the other host, which has everything, takes over.
-func (f *faultLab) brokenSpeaker(t *testing.T, speaker, secondary string, hurt, mend func(), says string) {
+// brokenPrimary: the primary's host cannot write: the other host, which has everything, takes over.
+func (f *faultLab) brokenPrimary(t *testing.T, primary, secondary string, hurt, mend func(), says string) {
 	t.Helper()
 	before, since := status(t, f.Lab), time.Now()
 	hurt()
 	await := f.written(t)
-	f.awaitEvent(t, speaker, since, says)
-	after, _ := awaitSpeaker(t, f.Lab, before)
+	f.awaitEvent(t, primary, since, says)
+	after, _ := awaitPrimary(t, f.Lab, before)
 	await()
 	mend()
 	if after.Speaker != secondary {
-		t.Errorf("node %s speaks, want %s: it has what node %s could not write", after.Speaker, secondary, speaker)
+		t.Errorf("node %s speaks, want %s: it has what node %s could not write", after.Speaker, secondary, primary)
 	}
 }
 
 // lostConnection: the disks' connection between the hosts breaks, and nothing else.
-func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
+func (f *faultLab) lostConnection(t *testing.T, primary, secondary string) {
 	t.Helper()
 	before := status(t, f.Lab)
-	c := captureAt(t, f.Lab, speaker, preamblesOnly)
+	c := captureAt(t, f.Lab, primary, preamblesOnly)
 	fault(t, f.Lab, lab.KillQEMU, secondary) // so that the connections are opened again, and seen
-	awaitSpeaker(t, f.Lab, before)
+	awaitPrimary(t, f.Lab, before)
 	if err := f.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}
@@ -386,7 +386,7 @@ func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
 	since, broken := time.Now(), 0
 	for start := time.Now(); broken == 0; time.Sleep(50 * time.Millisecond) {
 		if ports := c.ports(peer.ClassDisk); len(ports) > 0 {
-			broken = breakConnections(t, f.Lab, speaker, ports)
+			broken = breakConnections(t, f.Lab, primary, ports)
 		}
 		if time.Since(start) > time.Minute {
 			t.Fatalf("no open connection of the disks was seen among %d", len(c.ports(peer.ClassDisk)))
@@ -394,14 +394,14 @@ func (f *faultLab) lostConnection(t *testing.T, speaker, secondary string) {
 	}
 	c.end()
 	t.Logf("%d connections of the disks broken", broken)
-	f.awaitEvent(t, speaker, since, "the disks are no longer replicated")
-	if now := status(t, f.Lab); now.Speaker != speaker {
-		t.Errorf("node %s speaks, %s did: its disk is well", now.Speaker, speaker)
+	f.awaitEvent(t, primary, since, "the disks are no longer replicated")
+	if now := status(t, f.Lab); now.Speaker != primary {
+		t.Errorf("node %s speaks, %s did: its disk is well", now.Speaker, primary)
 	}
 }
 
 // aloneAndFull: no other host, and no room. The VM is paused, and resumes when there is room.
-func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
+func (f *faultLab) aloneAndFull(t *testing.T, primary, secondary string) {
 	t.Helper()
 	since := time.Now()
 	fault(t, f.Lab, lab.KillColod, secondary)
@@ -409,25 +409,25 @@ func (f *faultLab) aloneAndFull(t *testing.T, speaker, secondary string) {
 	if err := f.AwaitState(t.Context(), "solo"); err != nil {
 		t.Fatal(err)
 	}
-	f.bad[speaker].fill()
+	f.bad[primary].fill()
 	await := f.written(t)
-	f.awaitReason(t, speaker, "solo", "disk 0: write of the VM's disk failed", "the VM is paused")
-	f.awaitEvent(t, speaker, since, "disk 0: write of the VM's disk failed", "the VM is paused")
-	st, err := f.NodeStatus(t.Context(), speaker)
+	f.awaitReason(t, primary, "solo", "disk 0: write of the VM's disk failed", "the VM is paused")
+	f.awaitEvent(t, primary, since, "disk 0: write of the VM's disk failed", "the VM is paused")
+	st, err := f.NodeStatus(t.Context(), primary)
 	if err != nil || st.Disks == nil || st.Disks.Fault == nil || st.Disks.Fault.Stopped == "" || !st.Disks.Fault.Write {
 		t.Errorf("status %+v, %v", st, err)
 	}
-	f.bad[speaker].room()
-	f.awaitEvent(t, speaker, since, "the VM runs again")
+	f.bad[primary].room()
+	f.awaitEvent(t, primary, since, "the VM runs again")
 	await()
 
-	f.uselessImages(t, speaker, secondary)
+	f.uselessImages(t, primary, secondary)
 	fault(t, f.Lab, lab.Heal, "")
 }
 
 // uselessImages: the other host comes back, and its image is in use, or of another size. The
 // primary says so.
-func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
+func (f *faultLab) uselessImages(t *testing.T, primary, secondary string) {
 	t.Helper()
 	bad := f.bad[secondary]
 	// Another QEMU that has the image as its disk.
@@ -458,7 +458,7 @@ func (f *faultLab) uselessImages(t *testing.T, speaker, secondary string) {
 		t.Helper()
 		since := time.Now()
 		fault(t, f.Lab, lab.Heal, secondary)
-		f.awaitEvent(t, speaker, since, words...)
+		f.awaitEvent(t, primary, since, words...)
 		fault(t, f.Lab, lab.KillColod, secondary)
 		if err := f.echo(); err != nil {
 			t.Errorf("the guest does not answer: %v", err)

@@ -58,7 +58,7 @@ func killInCheckpoints(t *testing.T, mode string, rng *rand.Rand) {
 		kill := prepareKill(t, l, kind, victim)
 		into := awaitMomentInCheckpoint(t, l, before.Speaker, rng)
 		kill()
-		awaitSpeaker(t, l, before)
+		awaitPrimary(t, l, before)
 		awaitWrites()
 		fault(t, l, lab.Heal, "")
 		awaitReplication(t, l)

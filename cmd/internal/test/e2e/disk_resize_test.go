@@ -66,7 +66,7 @@ func TestDiskResize(t *testing.T) {
 		}
 		was := status(t, l)
 		fault(t, l, lab.RestartColod, node)
-		awaitSpeaker(t, l, was) // a restart is noticed a moment later
+		awaitPrimary(t, l, was) // a restart is noticed a moment later
 		if err := l.AwaitState(t.Context(), "protected"); err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func TestDiskResize(t *testing.T) {
 	}
 	before = status(t, l)
 	fault(t, l, lab.KillQEMU, before.Speaker)
-	awaitSpeaker(t, l, before)
+	awaitPrimary(t, l, before)
 	has(96<<11, 80<<11)
 	for at, want := range map[int]string{31: old, 79: grown} {
 		if got := inGuest(t, l, fmt.Sprintf(read, at)); got != want {
@@ -105,7 +105,7 @@ func TestDiskResize(t *testing.T) {
 	says(before.Speaker, "the VM has 320M of memory, and keeps this when host "+before.Speaker+" starts it, although the configuration there says 256M")
 	before = status(t, l)
 	fault(t, l, lab.KillQEMU, before.Speaker)
-	awaitSpeaker(t, l, before)
+	awaitPrimary(t, l, before)
 	larger("taken over", true)
 }
 
@@ -127,7 +127,7 @@ func TestDiskResizeAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	fault(t, l, lab.RestartColod, here)
-	awaitSpeaker(t, l, before) // a restart is noticed a moment later
+	awaitPrimary(t, l, before) // a restart is noticed a moment later
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}

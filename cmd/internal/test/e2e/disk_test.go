@@ -57,7 +57,7 @@ func TestDisk(t *testing.T) {
 			inGuest(t, l, fmt.Sprintf("echo round %d >> /mnt/log && sync", i))
 			fault(t, l, lab.KillQEMU, victim)
 			start := time.Now()
-			awaitSpeaker(t, l, before)
+			awaitPrimary(t, l, before)
 			if err := l.AwaitState(t.Context(), "protected"); err != nil {
 				t.Fatalf("%v\n%s", err, l.Logs(40))
 			}

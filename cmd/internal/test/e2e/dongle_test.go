@@ -214,7 +214,7 @@ func (vm ordinaryVM) loses(t *testing.T) {
 	}
 	before := status(t, vm.Lab)
 	fault(t, vm.Lab, lab.KillQEMU, before.Speaker)
-	now, took := awaitSpeaker(t, vm.Lab, before)
+	now, took := awaitPrimary(t, vm.Lab, before)
 	t.Logf("%s -> %s after %v", before.Speaker, now.Speaker, took.Round(time.Millisecond))
 	if err := vm.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)

@@ -65,7 +65,7 @@ func loseUnderFileLoad(t *testing.T, l *lab.Lab, s *client.Session, i int, rando
 	}()
 	time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
 	fault(t, l, kind, node)
-	awaitSpeaker(t, l, before)
+	awaitPrimary(t, l, before)
 	<-asked
 	if kind == lab.KillNode {
 		fault(t, l, lab.Heal, "")

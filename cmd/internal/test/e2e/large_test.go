@@ -56,7 +56,7 @@ func TestLarge(t *testing.T) {
 	gap, _ := watched(t, l, loads, 2*time.Second, func(mark func()) {
 		fault(t, l, lab.KillQEMU, first.Speaker)
 		mark()
-		awaitSpeaker(t, l, first)
+		awaitPrimary(t, l, first)
 	})
 	t.Logf("clients heard nothing for %.0f ms", gap)
 	began, said := time.Now(), ""

@@ -84,7 +84,7 @@ func takeOverOnLine(t *testing.T, l *lab.Lab, text string, lineSeed uint64, kind
 	fault(t, l, kind, before.Speaker)
 	// The old primary can no longer fill the holes.
 	must.OK(t, l.Line().Set(ctx, settings))
-	if after, _ := awaitSpeaker(t, l, before); after.Speaker == before.Speaker {
+	if after, _ := awaitPrimary(t, l, before); after.Speaker == before.Speaker {
 		t.Fatalf("host %s is still the primary: %s", after.Speaker, after.Reason)
 	}
 	if kind == lab.KillNode {

@@ -48,7 +48,7 @@ func TestChangingMemory(t *testing.T) {
 		}()
 		time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond)
 		fault(t, l, lab.KillQEMU, before.Speaker)
-		awaitSpeaker(t, l, before)
+		awaitPrimary(t, l, before)
 		<-asked
 		agains = append(agains, float64(again(t, l).Milliseconds()))
 		gaps = append(gaps, silence(unbroken(t, s, "after the takeover")))

@@ -181,7 +181,7 @@ notify:
 		}
 		before := status(t, l)
 		fault(t, l, lab.RestartColod, node)
-		awaitSpeaker(t, l, before) // a restart is noticed a moment later
+		awaitPrimary(t, l, before) // a restart is noticed a moment later
 		again(t, l)
 	}
 	return r

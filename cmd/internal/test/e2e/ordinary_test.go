@@ -249,7 +249,7 @@ func (vm ordinaryVM) takeOver(t *testing.T, follow time.Duration) {
 		t.Errorf("the secondary has not followed all the time: %s since %s: %s", before.State, before.Since, before.Reason)
 	}
 	fault(t, vm.Lab, lab.KillQEMU, before.Speaker)
-	now, took := awaitSpeaker(t, vm.Lab, before)
+	now, took := awaitPrimary(t, vm.Lab, before)
 	t.Logf("%s -> %s after %v: %s", before.Speaker, now.Speaker, took.Round(time.Millisecond), now.Reason)
 	vm.answers(t, time.Now())
 	v.goOn(t, "after the takeover")

@@ -43,7 +43,7 @@ func TestPageLosesItsHost(t *testing.T) {
 				Answers: browser.Answers{
 					"fault": func(string) (string, error) { return l.Fault(t.Context(), kind, host) },
 					"await the takeover": func(string) (string, error) {
-						awaitSpeaker(t, l, before)
+						awaitPrimary(t, l, before)
 						return "", nil
 					},
 					"heal":             func(string) (string, error) { return l.Fault(t.Context(), lab.Heal, "") },

@@ -297,7 +297,7 @@ func cutWhileResizing(t *testing.T, l *lab.Lab, w *writer) {
 			was := awaitRoles(t, l, "", "")
 			must.OK(t, l.ResizeDisks(node, fmt.Sprintf("%dM", mib)))
 			fault(t, l, lab.RestartColod, node)
-			awaitSpeaker(t, l, was)
+			awaitPrimary(t, l, was)
 		}
 		time.Sleep(time.Duration(random.Int64N(int64(1500 * time.Millisecond))))
 		cutPower(t, l, nil, l.Nodes()...)

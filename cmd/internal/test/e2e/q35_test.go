@@ -16,7 +16,7 @@ func TestQ35(t *testing.T) {
 		s := begin(t, l, working, ordinary()...)
 		before := status(t, l)
 		fault(t, l, lab.KillQEMU, before.Speaker)
-		now, _ := awaitSpeaker(t, l, before)
+		now, _ := awaitPrimary(t, l, before)
 		took := again(t, l)
 		t.Logf("round %d: protected again after %.1f s, clients waited %.0f ms", round+1, took.Seconds(), silence(finished(t, s)))
 		if round == n-1 {

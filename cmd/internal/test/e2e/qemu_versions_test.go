@@ -177,7 +177,7 @@ func TestReboots(t *testing.T) {
 			}
 			s := begin(t, l, working, client.Load{Kind: client.Echo, Rate: 4 << 10, Name: "echo"})
 			fault(t, l, lab.KillQEMU, st.Speaker)
-			awaitSpeaker(t, l, st)
+			awaitPrimary(t, l, st)
 			unbroken(t, s, "after a takeover")
 			finished(t, s)
 		})

@@ -62,7 +62,7 @@ func TestForeignMigration(t *testing.T) {
 	})
 	before := awaitRoles(t, l, "", "")
 	fault(t, l, lab.KillNode, before.Standby) // the VM must be unprotected, because a VM that is being copied cannot be migrated
-	awaitSpeaker(t, l, before)
+	awaitPrimary(t, l, before)
 	awaitNode(t, l, before.Speaker, "solo") // before that it is still being freed from its copy
 	// The primary's QEMU forgets COLO right after that, and nobody waits for it; what is asked of
 	// QEMU now waits behind it.

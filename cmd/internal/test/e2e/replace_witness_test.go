@@ -44,7 +44,7 @@ func TestReplaceWitness(t *testing.T) {
 	}
 
 	fault(t, l, lab.KillNode, before.Speaker)
-	after, took := awaitSpeaker(t, l, before)
+	after, took := awaitPrimary(t, l, before)
 	t.Logf("generation %d -> %d, on %s after %v", before.Generation, after.Generation, after.Speaker, took.Round(time.Millisecond))
 	if after.Speaker != before.Standby {
 		t.Errorf("%s is the primary, not the copy on %s", after.Speaker, before.Standby)

@@ -78,8 +78,8 @@ func (r *reportLab) curl(path string, seconds int) []byte {
 	return out
 }
 
-// speaker returns the API of the primary's host, which writes the reports.
-func (r *reportLab) speaker() (*api.Client, *lab.Status) {
+// primary returns the API of the primary's host, which writes the reports.
+func (r *reportLab) primary() (*api.Client, *lab.Status) {
 	r.t.Helper()
 	st := status(r.t, r.Lab)
 	return api.NewClient(r.Socket(st.Speaker)), st
@@ -88,7 +88,7 @@ func (r *reportLab) speaker() (*api.Client, *lab.Status) {
 // reports are those since a time that ok admits.
 func (r *reportLab) reports(since time.Time, ok func(*report.Report) bool) []*report.Report {
 	r.t.Helper()
-	c, st := r.speaker()
+	c, st := r.primary()
 	var all []*report.Report
 	err := c.Reports(r.t.Context(), st.Pair, report.Filter{Since: since}, func(x *report.Report) error {
 		if ok(x) {

@@ -36,7 +36,7 @@ func (r *reportLab) mixture() []client.Load {
 // replay: a recording of real load gives the same answers again, in a tenth of the time.
 func (r *reportLab) replay(t *testing.T) {
 	r.protected()
-	c, st := r.speaker()
+	c, st := r.primary()
 	s := begin(t, r.Lab, nil, r.mixture()...)
 	length := time.Duration(rounds(10, 60)) * time.Second
 	path := filepath.Join(t.TempDir(), "x.rec")
@@ -129,13 +129,13 @@ func (r *reportLab) tolerance(t *testing.T) {
 	if err := r.SetTolerances(rule); err != nil {
 		t.Fatal(err)
 	}
-	speaker := status(t, r.Lab).Speaker
-	for _, node := range []string{other(speaker), speaker} {
+	primary := status(t, r.Lab).Speaker
+	for _, node := range []string{other(primary), primary} {
 		fault(t, r.Lab, lab.RestartColod, node)
 	}
 	r.protected()
 	uses := func() uint64 {
-		c, st := r.speaker()
+		c, st := r.primary()
 		stats, err := c.ReportStats(t.Context(), st.Pair)
 		if err != nil || len(stats.Tolerances) != 1 || stats.Tolerances[0].Name != "date" {
 			t.Fatalf("tolerances: %+v, %v", stats, err)

@@ -37,7 +37,7 @@ func screens(t *testing.T, l *lab.Lab) {
 				if _, err := l.Fault(t.Context(), lab.KillQEMU, before.Speaker); err != nil {
 					return "", err
 				}
-				awaitSpeaker(t, l, before)
+				awaitPrimary(t, l, before)
 				return "", l.AwaitState(t.Context(), "protected")
 			},
 		},

@@ -49,7 +49,7 @@ func TestSecrets(t *testing.T) {
 			}
 			before := status(t, l)
 			fault(t, l, lab.KillQEMU, other(before.Speaker)) // all of the memory is copied again
-			awaitSpeaker(t, l, before)
+			awaitPrimary(t, l, before)
 			if err := l.AwaitState(t.Context(), "protected"); err != nil {
 				t.Fatal(err)
 			}

@@ -213,7 +213,7 @@ func TestArbiterNotReady(t *testing.T) {
 				if err := c.end(ctx, l, root); err != nil {
 					t.Fatal(err)
 				}
-				after, d := awaitSpeaker(t, l, before)
+				after, d := awaitPrimary(t, l, before)
 				t.Logf("%s -> %s %v after etcd was mended: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 				if after.Speaker != before.Standby {
 					t.Errorf("%s speaks, not the copy on %s", after.Speaker, before.Standby)

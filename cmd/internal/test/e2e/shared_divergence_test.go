@@ -128,7 +128,7 @@ func TestFetchSurvives(t *testing.T) {
 				before := status(t, l)
 				fault(t, l, lab.KillQEMU, before.Speaker)
 				mark()
-				awaitSpeaker(t, l, before)
+				awaitPrimary(t, l, before)
 			})
 			t.Logf("clients heard nothing for %.0f ms; longest pause: %.0f ms", gap, longest)
 			again(t, l)

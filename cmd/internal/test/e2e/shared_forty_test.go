@@ -40,7 +40,7 @@ func TestFailoversInARow(t *testing.T) {
 		if err != nil {
 			t.Fatalf("round %d: %v", i+1, err)
 		}
-		after, d := awaitSpeaker(t, l, before)
+		after, d := awaitPrimary(t, l, before)
 		if after.Speaker == before.Speaker {
 			t.Errorf("round %d, %s: %s speaks again after %v: %s", i+1, kind, after.Speaker, d, after.Reason)
 		}

@@ -53,7 +53,7 @@ func TestHungVM(t *testing.T) {
 				}
 				fault(t, l, lab.FreezeQEMU, node)
 				mark()
-				after, d := awaitSpeaker(t, l, before)
+				after, d := awaitPrimary(t, l, before)
 				t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 				<-done
 			})

@@ -64,8 +64,8 @@ func watched(t *testing.T, l *lab.Lab, loads []client.Load, after time.Duration,
 	return gap, longest
 }
 
-// awaitSpeaker waits until the ownership record has a later generation than before.
-func awaitSpeaker(t *testing.T, l *lab.Lab, before *lab.Status) (*lab.Status, time.Duration) {
+// awaitPrimary waits until the ownership record has a later generation than before.
+func awaitPrimary(t *testing.T, l *lab.Lab, before *lab.Status) (*lab.Status, time.Duration) {
 	t.Helper()
 	start := time.Now()
 	for {
@@ -264,7 +264,7 @@ func TestOtherFaults(t *testing.T) {
 				}
 				fault(t, l, f.kind, node)
 				mark()
-				after, d := awaitSpeaker(t, l, before)
+				after, d := awaitPrimary(t, l, before)
 				t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 			})
 			t.Logf("clients heard nothing for %.0f ms; longest pause: %.0f ms", gap, longest)

@@ -20,13 +20,13 @@ type partitionCase struct {
 }
 
 func cutBoth(*lab.Status) lab.Fault { return lab.Fault{Kind: lab.Partition, Path: lab.AllPaths} }
-func speakerUnheard(st *lab.Status) lab.Fault {
+func primaryUnheard(st *lab.Status) lab.Fault {
 	return lab.Fault{Kind: lab.Partition, From: st.Speaker}
 }
 func secondaryUnheard(st *lab.Status) lab.Fault {
 	return lab.Fault{Kind: lab.Partition, From: st.Standby}
 }
-func speakerAlone(st *lab.Status) lab.Fault {
+func primaryAlone(st *lab.Status) lab.Fault {
 	return lab.Fault{Kind: lab.Isolate, Node: st.Speaker, Path: lab.AllPaths}
 }
 func secondaryAlone(st *lab.Status) lab.Fault {
@@ -44,16 +44,16 @@ func oneMemberKilled(*lab.Status) *lab.Fault {
 
 var partitions = []partitionCase{
 	{name: "both-ways", fault: cutBoth, every: true},
-	{name: "speaker-unheard", fault: speakerUnheard, every: true},
+	{name: "speaker-unheard", fault: primaryUnheard, every: true},
 	{name: "secondary-unheard", fault: secondaryUnheard},
-	{name: "speaker-isolated", fault: speakerAlone},
+	{name: "speaker-isolated", fault: primaryAlone},
 	{name: "secondary-isolated", fault: secondaryAlone},
 	{name: "both-ways-arbiter-killed", fault: cutBoth, arbiter: arbiterKilled, away: true, every: true},
 	{name: "both-ways-arbiter-cut-off", fault: cutBoth, arbiter: arbiterCutOff, away: true},
-	{name: "speaker-unheard-arbiter-killed", fault: speakerUnheard, arbiter: arbiterKilled, away: true},
-	{name: "speaker-isolated-arbiter-killed", fault: speakerAlone, arbiter: arbiterKilled, away: true},
+	{name: "speaker-unheard-arbiter-killed", fault: primaryUnheard, arbiter: arbiterKilled, away: true},
+	{name: "speaker-isolated-arbiter-killed", fault: primaryAlone, arbiter: arbiterKilled, away: true},
 	{name: "both-ways-one-member-lost", fault: cutBoth, arbiter: oneMemberKilled},
-	{name: "speaker-isolated-one-member-lost", fault: speakerAlone, arbiter: oneMemberKilled, every: true},
+	{name: "speaker-isolated-one-member-lost", fault: primaryAlone, arbiter: oneMemberKilled, every: true},
 }
 
 // watch starts a witness that ends with the test.
@@ -149,7 +149,7 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 		if c.away {
 			quiet(t, l, w)
 		} else {
-			after, d := awaitSpeaker(t, l, before)
+			after, d := awaitPrimary(t, l, before)
 			t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 			time.Sleep(2 * time.Second)
 		}
@@ -159,7 +159,7 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 			t.Log(said)
 		}
 		if c.away {
-			after, d := awaitSpeaker(t, l, before)
+			after, d := awaitPrimary(t, l, before)
 			t.Logf("%s -> %s %v after the arbiter was started: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 		}
 	})

@@ -161,7 +161,7 @@ func realClients(t *testing.T, l *lab.Lab, host string) {
 	time.Sleep(seconds * time.Second / 3)
 	before := status(t, l)
 	fault(t, l, lab.KillQEMU, before.Speaker)
-	after, took := awaitSpeaker(t, l, before)
+	after, took := awaitPrimary(t, l, before)
 	t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, took.Round(time.Millisecond), after.Reason)
 	for _, c := range all {
 		running.Go(func() {

@@ -32,7 +32,7 @@ func TestMuteSecondary(t *testing.T) {
 	_, longest := watched(t, l, load(), 2*time.Second, func(mark func()) {
 		mark()
 		fault(t, l, lab.MuteVM, before.Standby)
-		after, d := awaitSpeaker(t, l, before)
+		after, d := awaitPrimary(t, l, before)
 		t.Logf("given up after %v: %s", d.Round(time.Millisecond), after.Reason)
 		if after.Speaker != before.Speaker {
 			t.Errorf("the silence of the secondary moved the guest from %s to %s", before.Speaker, after.Speaker)
@@ -92,7 +92,7 @@ func TestFrozenColod(t *testing.T) {
 				gap, _ := watched(t, l, load(), 2*time.Second, func(mark func()) {
 					fault(t, l, lab.FreezeColod, node)
 					mark()
-					after, d := awaitSpeaker(t, l, before)
+					after, d := awaitPrimary(t, l, before)
 					t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 					if after.Speaker == node {
 						t.Errorf("%s speaks although its colod stands still", node)

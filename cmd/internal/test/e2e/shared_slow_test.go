@@ -51,7 +51,7 @@ func TestSlowCopy(t *testing.T) {
 	fault(t, l, lab.FreezeQEMU, lost)
 	before := status(t, l)
 	fault(t, l, lab.KillNode, last)
-	awaitSpeaker(t, l, before) // the copy is to take over, and dies before it can
+	awaitPrimary(t, l, before) // the copy is to take over, and dies before it can
 	fault(t, l, lab.KillQEMU, lost)
 	if err := l.AwaitGuest(ctx); err != nil {
 		t.Fatal(err)

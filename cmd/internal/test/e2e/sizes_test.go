@@ -46,7 +46,7 @@ func size(t *testing.T, smp int, memory string) {
 			}
 			fault(t, l, lab.KillQEMU, now.Speaker)
 			mark()
-			after, d := awaitSpeaker(t, l, now)
+			after, d := awaitPrimary(t, l, now)
 			t.Logf("%s -> %s after %v: %s", now.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
 		})
 		gaps, longests = append(gaps, gap), append(longests, longest)

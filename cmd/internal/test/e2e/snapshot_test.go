@@ -59,7 +59,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	updated := log()
 	st = status(t, l) // saving the memory has changed the record
 	fault(t, l, lab.KillQEMU, st.Speaker)
-	awaitSpeaker(t, l, st)
+	awaitPrimary(t, l, st)
 	st = awaitRoles(t, l, "", "")
 
 	began, last := time.Now(), counted()

@@ -14,16 +14,16 @@ import (
 
 // awaitRoles waits until the VM is protected with the given roles; "" stands
 // for any host.
-func awaitRoles(t *testing.T, l *lab.Lab, speaker, standby string) *lab.Status {
+func awaitRoles(t *testing.T, l *lab.Lab, primary, standby string) *lab.Status {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		st, err := l.Status(t.Context())
 		// The primary's own status: the other host may have read the record first.
-		if err == nil && st.State == "protected" && st.Node == st.Speaker && (speaker == "" || st.Speaker == speaker) && (standby == "" || st.Standby == standby) {
+		if err == nil && st.State == "protected" && st.Node == st.Speaker && (primary == "" || st.Speaker == primary) && (standby == "" || st.Standby == standby) {
 			return st
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("not protected by %s with the speaker %s: %+v, %v\n%s", standby, speaker, st, err, l.Logs(30))
+			t.Fatalf("not protected by %s with the speaker %s: %+v, %v\n%s", standby, primary, st, err, l.Logs(30))
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestSpare(t *testing.T) {
 	// The primary goes too: the former spare has the VM now, and the first one that comes back
 	// protects it.
 	fault(t, l, lab.KillNode, first.Speaker)
-	awaitSpeaker(t, l, st)
+	awaitPrimary(t, l, st)
 	check("the speaker's node lost")
 	fault(t, l, lab.Heal, first.Standby)
 	st = awaitRoles(t, l, spare, first.Standby)
@@ -136,8 +136,8 @@ func awaitPeers(t *testing.T, l *lab.Lab, node string) {
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		st, err := l.NodeStatus(t.Context(), node)
 		if err == nil && st.State == "standby" {
-			if speaker, err := l.NodeStatus(t.Context(), st.Speaker); err == nil &&
-				slices.ContainsFunc(speaker.Peers, func(p api.Peer) bool { return p.Node == node && p.Up }) {
+			if primary, err := l.NodeStatus(t.Context(), st.Speaker); err == nil &&
+				slices.ContainsFunc(primary.Peers, func(p api.Peer) bool { return p.Node == node && p.Up }) {
 				return
 			}
 		}

@@ -47,19 +47,19 @@ func TestTranscripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	speaker := st.Speaker
+	primary := st.Speaker
 	pairName := regexp.MustCompile(`\b` + regexp.QuoteMeta(st.Pair) + `\b`)
 	dir := t.TempDir()
 	path := filepath.Dir(program) + ":" + os.Getenv("PATH")
 	run := func(command string) (string, int, error) {
-		cmd := l.Command(ctx, speaker, "sh", "-c", strings.ReplaceAll(command, "web1", st.Pair))
+		cmd := l.Command(ctx, primary, "sh", "-c", strings.ReplaceAll(command, "web1", st.Pair))
 		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "PATH="+path, "COLOD_SOCKET="+l.Socket(speaker))
+		cmd.Env = append(os.Environ(), "PATH="+path, "COLOD_SOCKET="+l.Socket(primary))
 		b, err := cmd.CombinedOutput()
 		// A checkpoint may be under way at any time; that is protected, too.
 		out := strings.ReplaceAll(string(b), "checkpointing", "protected")
 		out = pairName.ReplaceAllString(out, "web1")
-		if speaker != "a" {
+		if primary != "a" {
 			out = nodeName.ReplaceAllStringFunc(out, otherNode)
 		}
 		out = strings.ReplaceAll(out, lowOnSpace, "")

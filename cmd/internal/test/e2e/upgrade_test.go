@@ -101,7 +101,7 @@ func TestUpgrade(t *testing.T) {
 		t.Helper()
 		before := status(t, l)
 		fault(t, l, lab.KillQEMU, node)
-		awaitSpeaker(t, l, before)
+		awaitPrimary(t, l, before)
 	}
 	steps := []struct {
 		what             string
@@ -122,7 +122,7 @@ func TestUpgrade(t *testing.T) {
 		before := status(t, l)
 		step.do()
 		if status(t, l).Generation == before.Generation {
-			awaitSpeaker(t, l, before) // a restart is noticed a moment later
+			awaitPrimary(t, l, before) // a restart is noticed a moment later
 		}
 		st := awaitRoles(t, l, step.primary, step.standby)
 		t.Logf("%s: protected in generation %d; clients received nothing for %.0f ms", step.what, st.Generation, silence(unbroken(t, s, step.what)))

@@ -69,7 +69,7 @@ func (d *Disks) Judge() Images {
 		return Images{Lost: why}
 	}
 	if r := &d.owner.Record; d.Differ && r.Standby == d.self {
-		return Images{Lost: "the disks here differ from those of host " + r.Speaker}
+		return Images{Lost: "the disks here differ from those of host " + r.Primary}
 	}
 	return d.Files
 }
@@ -113,10 +113,10 @@ func (d *Disks) DescribeLoss() string {
 		return "The disks here are not the ones that the VM used last: " + d.Judge().Lost
 	case r.Ended:
 		return ""
-	case d.AreCurrent(), r.Speaker == d.self:
+	case d.AreCurrent(), r.Primary == d.self:
 		return "The disks here hold everything that the VM had saved. Only the contents of its memory are lost"
 	}
-	return "What the VM has saved on host " + r.Speaker + " since it last used the disks here would be lost"
+	return "What the VM has saved on host " + r.Primary + " since it last used the disks here would be lost"
 }
 
 // FormatForceHint tells an operator how to start the VM from these disks, and at what loss.

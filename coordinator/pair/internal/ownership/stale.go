@@ -68,7 +68,7 @@ func (t *Tracker) FormerArbiter() string {
 // hosts write their older record back while this host is absent.
 func (t *Tracker) RestartedAfterEnd() bool {
 	r := &t.Record
-	return r.Ended && r.Speaker == t.self && t.WasPrimaryAtFormerArbiter() && t.stale.former.Generation > r.Generation
+	return r.Ended && r.Primary == t.self && t.WasPrimaryAtFormerArbiter() && t.stale.former.Generation > r.Generation
 }
 
 // BeginRestore is BeginSwap for a witness without a record. It proposes FormerRecord with its
@@ -82,7 +82,7 @@ func (t *Tracker) BeginRestore(op uint64) (prev, proposed witness.Record) {
 // WasPrimaryAtFormerArbiter reports whether the record of a replaced witness named this host as the
 // primary of a running VM.
 func (t *Tracker) WasPrimaryAtFormerArbiter() bool {
-	return t.stale.former.Speaker == t.self && !t.stale.former.Ended
+	return t.stale.former.Primary == t.self && !t.stale.former.Ended
 }
 
 // DetectStaleRead reports and remembers whether r, the result of the awaited read, is stale.
@@ -100,7 +100,7 @@ func (t *Tracker) DetectStaleSwap(r witness.Record) bool {
 // generation.
 func (t *Tracker) detectStale(r witness.Record, newest uint64) bool {
 	known := &t.Record
-	differs := r.Speaker != known.Speaker || r.Standby != known.Standby || r.Ended != known.Ended
+	differs := r.Primary != known.Primary || r.Standby != known.Standby || r.Ended != known.Ended
 	t.stale.usurped = t.Identity.IsUsurped(identity.Record(r))
 	t.stale.found = t.stale.usurped || r.Generation < newest || r.Exists() && r.Generation == known.Generation && differs
 	t.stale.record = r
@@ -130,5 +130,5 @@ func (t *Tracker) StaleRecord() witness.Record { return t.stale.record }
 func (t *Tracker) MayRewrite(newest uint64) bool {
 	// alone is true if neither the record nor an unconfirmed write names a secondary.
 	alone := t.Record.Standby == "" && !t.unconfirmed.namesSecondary
-	return t.stale.usurped || t.Record.Speaker == t.self && newest <= t.Record.Generation && (alone || !t.stale.record.Exists())
+	return t.stale.usurped || t.Record.Primary == t.self && newest <= t.Record.Generation && (alone || !t.stale.record.Exists())
 }

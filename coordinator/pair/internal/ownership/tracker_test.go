@@ -8,7 +8,7 @@ import (
 )
 
 func record(gen uint64, primary, secondary string) witness.Record {
-	return witness.Record{Pair: "g", Generation: gen, Speaker: primary, Standby: secondary}
+	return witness.Record{Pair: "g", Generation: gen, Primary: primary, Standby: secondary}
 }
 
 // newOwner returns the tracker of host a, which has just won generation 5 for itself alone.
@@ -35,8 +35,8 @@ func TestMayRunAlone(t *testing.T) {
 		{"a late answer", func(t *Tracker) { t.FinishRead(record(4, "b", "")) }, true},
 		{"a secondary", func(t *Tracker) { t.FinishRead(record(6, "a", "b")) }, false},
 		{"another primary", func(t *Tracker) { t.FinishRead(record(6, "b", "")) }, false},
-		{"ended", func(t *Tracker) { t.FinishRead(witness.Record{Generation: 6, Speaker: "a", Ended: true}) }, false},
-		{"the end is being written", func(t *Tracker) { t.BeginSwap(1, witness.Record{Speaker: "a", Ended: true}) }, false},
+		{"ended", func(t *Tracker) { t.FinishRead(witness.Record{Generation: 6, Primary: "a", Ended: true}) }, false},
+		{"the end is being written", func(t *Tracker) { t.BeginSwap(1, witness.Record{Primary: "a", Ended: true}) }, false},
 		{"a write failed", func(t *Tracker) { failSwap(t, false) }, true},
 		{"a write may be late", func(t *Tracker) { failSwap(t, true); t.FinishRead(record(5, "a", "")) }, false},
 		{"that write was overtaken", func(t *Tracker) { failSwap(t, true); t.FinishRead(record(6, "a", "")) }, true},
@@ -84,7 +84,7 @@ func TestRewriteGoesAboveAllKnownGenerations(t *testing.T) {
 	tr, stale := newOwner(), record(3, "b", "")
 	tr.BeginRead(1, 8, 0)
 	tr.DetectStaleRead(stale)
-	if prev, next := tr.BeginRewrite(2, 8, witness.Record{Speaker: "a"}); prev != stale || next != record(9, "a", "") {
+	if prev, next := tr.BeginRewrite(2, 8, witness.Record{Primary: "a"}); prev != stale || next != record(9, "a", "") {
 		t.Errorf("swaps %v for %v", prev, next)
 	}
 }
@@ -109,11 +109,11 @@ func TestOtherCopy(t *testing.T) {
 		record witness.Record
 		want   string
 	}{
-		{witness.Record{Speaker: "a"}, ""},
-		{witness.Record{Speaker: "a", Reason: handover}, "b"},
-		{witness.Record{Speaker: "a", Standby: "c", Reason: handover}, "c"},
-		{witness.Record{Speaker: "a", Ended: true, Reason: handover}, ""},
-		{witness.Record{Speaker: "b", Reason: handover}, ""},
+		{witness.Record{Primary: "a"}, ""},
+		{witness.Record{Primary: "a", Reason: handover}, "b"},
+		{witness.Record{Primary: "a", Standby: "c", Reason: handover}, "c"},
+		{witness.Record{Primary: "a", Ended: true, Reason: handover}, ""},
+		{witness.Record{Primary: "b", Reason: handover}, ""},
 	} {
 		tr := New("g", "a", identity.New(identity.Options{}))
 		if tr.Learn(c.record); tr.OtherCopy() != c.want {
