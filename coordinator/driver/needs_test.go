@@ -28,9 +28,9 @@ func TestReservation(t *testing.T) {
 	a.reserved.make()
 	expect(free - need)
 	// the request waits for the pair machine
-	a.reserved.moved(pair.Moved{From: pair.Idle, To: pair.Standby})
+	a.reserved.moved(pair.Moved{From: pair.Idle, To: pair.Ready})
 	expect(free - need)
-	a.reserved.moved(pair.Moved{From: pair.Standby, To: pair.Syncing, Role: pair.Secondary})
+	a.reserved.moved(pair.Moved{From: pair.Ready, To: pair.Syncing, Role: pair.Secondary})
 	b.reserved.make()
 	expect(free - 2*need)
 	// it has its memory
@@ -57,7 +57,7 @@ func TestReservationOfReplacement(t *testing.T) {
 	if !d.offer("a", pair.Prepare{Session: "s", Secret: s.Secret(), Memory: memory, SMP: 1}, nil) {
 		t.Fatal("the request was refused")
 	}
-	d.reserved.moved(pair.Moved{From: pair.Standby, To: pair.Syncing, Role: pair.Secondary})
+	d.reserved.moved(pair.Moved{From: pair.Ready, To: pair.Syncing, Role: pair.Secondary})
 	if got, want := d.reserved.bytes.Load(), placement.SecondaryMemory(memory); got != want {
 		t.Errorf("%d bytes are reserved, want %d", got, want)
 	}

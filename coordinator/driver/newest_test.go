@@ -18,7 +18,7 @@ func TestArbiterRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.arbiter = file
-	old := witness.Record{Pair: "g", Generation: 1, Primary: "b", Standby: "a"}
+	old := witness.Record{Pair: "g", Generation: 1, Primary: "b", Secondary: "a"}
 	if _, err := file.Swap(t.Context(), witness.Record{}, old); err != nil {
 		t.Fatal(err)
 	}

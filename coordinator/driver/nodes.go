@@ -31,7 +31,7 @@ import (
 //     VM (loop.go).
 //   - Facts are what a host reports about itself, such as its free memory and its QEMU (package
 //     placement).
-//   - A host in the state Standby has no copy of the VM.
+//   - A host in the state Ready has no copy of the VM.
 
 // factsWait is how long a host that has just started may take to find out what it can run. Until
 // then there is no known reason against that host, although the VM might not work there. After this
@@ -173,6 +173,6 @@ func (d *Driver) Needless() bool {
 // hasNoPart reports whether this host, whose name is self, runs no copy of the VM, and the
 // ownership record exists and does not name it.
 func (v *view) hasNoPart(self string) bool {
-	return (v.state == pair.Standby || v.state == pair.Stopped) && !v.hasQEMU && v.record.Exists() &&
-		v.record.Primary != self && v.record.Standby != self
+	return (v.state == pair.Ready || v.state == pair.Stopped) && !v.hasQEMU && v.record.Exists() &&
+		v.record.Primary != self && v.record.Secondary != self
 }

@@ -114,7 +114,7 @@ func ListSavedRecords(stateDir string) (all []pair.Newest, err error) {
 // for the returned channel, which is closed when the write of the note has ended.
 func (n *notes) Named(known, next witness.Record) <-chan struct{} {
 	kept := make(chan struct{})
-	if next.Standby == "" {
+	if next.Secondary == "" {
 		close(kept)
 		return kept
 	}

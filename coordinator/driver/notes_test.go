@@ -44,7 +44,7 @@ func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
 	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Arbiter: "x"}) {
 		t.Errorf("the next colod knows %+v", h.restart().Last)
 	}
-	kept := h.Named(alone, witness.Record{Primary: "a", Standby: "b"})
+	kept := h.Named(alone, witness.Record{Primary: "a", Secondary: "b"})
 	select {
 	case <-kept:
 		t.Fatal("the swap may begin before the note is on the disk")

@@ -94,7 +94,7 @@ func (d *Driver) checkSettled(alive bool) error {
 	m := d.loop.machine
 	settled := false
 	switch state := m.State(); state {
-	case pair.Idle, pair.Standby, pair.Stopped:
+	case pair.Idle, pair.Ready, pair.Stopped:
 		settled = m.Role() == pair.NoRole && !alive && d.QEMU() == nil
 	case pair.Promoting:
 		// The time between two failed launches counts as settled, because a new entry may fix the

@@ -30,11 +30,11 @@ func TestNoSecondaryIsNamedBeforeTheNotes(t *testing.T) {
 	must.OK(t, err)
 	release := make(chan struct{})
 	d.workers.disk.do(func() { <-release }) // the state directory hangs, until the swap gives up
-	next := witness.Record{Pair: "g", Generation: before.Generation + 1, Primary: "a", Standby: "b"}
+	next := witness.Record{Pair: "g", Generation: before.Generation + 1, Primary: "a", Secondary: "b"}
 	d.loop.call(func() { d.act(pair.Swap{Op: 1000, Prev: before, Next: next}) })
 	d.workers.arbiter.awaitQueued()
 	close(release)
-	if now, err := p.arbiter.Get(t.Context(), "g"); err != nil || now.Standby != "" {
+	if now, err := p.arbiter.Get(t.Context(), "g"); err != nil || now.Secondary != "" {
 		t.Errorf("the record is %v: %v", now, err)
 	}
 }

@@ -40,7 +40,7 @@ func TestStoredNotes(t *testing.T) {
 	}
 	f := stored.Copy(t, "a/pairs/guest/newest-record")
 	_, start := open(f)
-	if f.CheckWhole(t, start.Last); start.Last.Record.Primary != "a" || start.Last.Record.Standby != "b" {
+	if f.CheckWhole(t, start.Last); start.Last.Record.Primary != "a" || start.Last.Record.Secondary != "b" {
 		t.Errorf("the newest record is %+v", start.Last)
 	}
 

@@ -11,18 +11,18 @@ import (
 // the pair machine's own reason dates from its last contact with the primary.
 func (v *view) explainLostPrimary() string {
 	rec := &v.record
-	// In the state Standby, this host has no copy.
-	if v.state != pair.Standby || !rec.Exists() || rec.Ended || !v.down(rec.Primary) {
+	// In the state Ready, this host has no copy.
+	if v.state != pair.Ready || !rec.Exists() || rec.Ended || !v.down(rec.Primary) {
 		return ""
 	}
 	const cure = "if clients get no answer, start"
 	switch {
-	case rec.Standby == "":
+	case rec.Secondary == "":
 		return fmt.Sprintf("host %s runs the VM and does not answer this host, which has no copy: %s that host", rec.Primary, cure)
-	case v.down(rec.Standby):
-		return fmt.Sprintf("host %s runs the VM and host %s has the copy, and neither answers this host: %s one of these hosts", rec.Primary, rec.Standby, cure)
+	case v.down(rec.Secondary):
+		return fmt.Sprintf("host %s runs the VM and host %s has the copy, and neither answers this host: %s one of these hosts", rec.Primary, rec.Secondary, cure)
 	}
-	return fmt.Sprintf("host %s runs the VM and does not answer this host; host %s has the copy", rec.Primary, rec.Standby)
+	return fmt.Sprintf("host %s runs the VM and does not answer this host; host %s has the copy", rec.Primary, rec.Secondary)
 }
 
 // down reports whether a host is one of the VM's other hosts, and is not connected.

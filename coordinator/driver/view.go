@@ -184,7 +184,7 @@ func (d *Driver) FindWork() (changes, copies bool) {
 // host, or if the host has a copy of the VM or is getting one.
 func (d *Driver) HasPart(node string) bool {
 	v, _ := d.views.pair.ask()
-	return node == v.record.Primary || node == v.record.Standby || node == v.peer.Node ||
+	return node == v.record.Primary || node == v.record.Secondary || node == v.peer.Node ||
 		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == node })
 }
 
@@ -230,7 +230,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st := api.PairStatus{
 		Pair: d.cfg.Name, Node: d.node, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
 		State: v.state.String(), Role: v.role.String(), Reason: v.reason, Since: api.Moment(v.since), Paused: v.paused, Halted: v.halted, Screen: d.cfg.VM.Screen,
-		Generation: v.record.Generation, Speaker: v.record.Primary, Standby: v.record.Standby, Unreachable: d.clients.Problem(),
+		Generation: v.record.Generation, Speaker: v.record.Primary, Standby: v.record.Secondary, Unreachable: d.clients.Problem(),
 		GraceMS: d.Config().VM.Grace.D().Milliseconds(), Killed: v.killed, Cause: string(v.cause),
 	}
 	if v.record.Ended {

@@ -67,7 +67,7 @@ func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api
 func makeVMFromView(p *registry.Pair, v *registry.View, h *api.OverviewHost) api.OverviewGuest {
 	g := api.OverviewGuest{Primary: p.Record.Primary, Note: h.Problem, Stale: !h.Up, Status: api.PairStatus{
 		Pair: p.Name, Node: v.Node, State: v.State, Role: v.Role, Generation: v.Generation, Reason: v.Reason, Since: v.Since,
-		Standby: p.Record.Standby, Peers: []api.Peer{},
+		Standby: p.Record.Secondary, Peers: []api.Peer{},
 	}}
 	// without the witness there is no record
 	if v.Role == pair.Primary.String() && v.Generation >= p.Record.Generation {
@@ -102,7 +102,7 @@ func mergeVMReports(all []api.OverviewGuest, self string, hosts map[string]api.O
 		g.Here = g.Here || st.Node == self
 		// A host that is merely ready does not know the VM's state. The primary's host does, even
 		// if it has given no share in time.
-		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Standby.String() && st.Generation >= g.Status.Generation {
+		if st.Node == g.Primary && !o.Stale && g.Status.State == pair.Ready.String() && st.Generation >= g.Status.Generation {
 			g.Status.State, g.Status.Reason, g.Status.Cause, g.Status.Since = st.State, st.Reason, st.Cause, st.Since
 		}
 		if b := st.LastBackup; b != nil && (g.Status.LastBackup == nil || b.Time.After(g.Status.LastBackup.Time)) {

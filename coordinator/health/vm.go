@@ -61,7 +61,7 @@ func newVM(reports []api.OverviewGuest, hosts []api.OverviewHost) *vm {
 	}
 	rank := func(r api.OverviewGuest) (n int) {
 		st := &r.Status
-		isOut := st.Role != pair.Primary.String() && (st.State == pair.Standby.String() || st.Generation == 0)
+		isOut := st.Role != pair.Primary.String() && (st.State == pair.Ready.String() || st.Generation == 0)
 		for _, good := range []bool{!r.Stale, st.Generation == all[0].Status.Generation, !isOut, st.Node == m.primary} {
 			if n *= 2; good {
 				n++
@@ -118,7 +118,7 @@ func (m *vm) listStates() []verdict.Issue {
 	state, reason := st.State, st.Reason
 	cause := pair.FindStatusCause(state, reason, pair.Cause(st.Cause))
 	if i := slices.IndexFunc(st.Peers, func(p api.Peer) bool { return p.Node == m.primary && p.Up && p.State != "" }); i >= 0 &&
-		(state == pair.Standby.String() || state == pair.Fenced.String()) {
+		(state == pair.Ready.String() || state == pair.Fenced.String()) {
 		// the primary's report is missing, or older
 		state, reason, cause = st.Peers[i].State, "", pair.CauseOther
 	}

@@ -5,7 +5,7 @@ package pair
 // the request or queued it for a later answer.
 //
 // Terms and names from other files:
-//   - A host in Standby has no copy of the VM.
+//   - A host in Ready has no copy of the VM.
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
 //     launching and ending have the number of an action that is under way, or 0.
 //   - m.requests.forward sends a request to the primary's host, and reports whether it could. add
@@ -57,7 +57,7 @@ func (m *Machine) askProtect(a Ask) string {
 		m.choice.permanentErr, m.choice.failures = "", 0
 		m.requests.add(a)
 		m.choice.begin(true)
-	case m.state == Standby && m.requests.forward(a):
+	case m.state == Ready && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
 		return m.explainBusy()
@@ -125,7 +125,7 @@ func (m *Machine) askStart(a Ask) string {
 	if why := m.wish.refuseStart(a); why != "" && m.qemu.isGone() && m.role == NoRole {
 		return why
 	}
-	if m.drain.on && !a.Wished && (m.state == Stopped || m.state == Standby) {
+	if m.drain.on && !a.Wished && (m.state == Stopped || m.state == Ready) {
 		return ExplainDrained(m.cfg.Self)
 	}
 	if m.clock.isSet(timerGrace) { // the grace period of a shutdown runs
@@ -177,7 +177,7 @@ func (m *Machine) askStart(a Ask) string {
 		m.stopped.startOrRefuse(a)
 	case Solo, Syncing, Protected, Checkpointing:
 		m.requests.reply(a, "")
-	case Standby:
+	case Ready:
 		return m.startFromLocalDisks(a)
 	case Claiming:
 		if m.qemu.id != 0 || a.Op != OpStart {
@@ -237,7 +237,7 @@ func (s State) Describe(reason string) string {
 	switch s {
 	case Syncing:
 		return "the VM is being copied to the other host"
-	case Standby, Fenced, Idle:
+	case Ready, Fenced, Idle:
 		return "this host has no copy of the VM: " + reason
 	case Claiming, Promoting, Switching:
 		return "the VM is moving or starting: " + reason

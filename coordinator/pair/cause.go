@@ -37,7 +37,7 @@ func (c Cause) IsStartFailure() bool { return c == CauseStartFailed || c == Caus
 // Cause is the kind of the present Reason. It is never "".
 func (m *Machine) Cause() Cause {
 	switch {
-	case m.drain.on && m.state == Standby:
+	case m.drain.on && m.state == Ready:
 		return CauseDrained
 	case m.syncing.isImageRefused, m.syncing.repeatsRefused():
 		return CauseMustKeepImage

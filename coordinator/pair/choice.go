@@ -53,7 +53,7 @@ func (m *Machine) AwaitsChoice(op uint64) bool { return op != 0 && m.choice.op =
 func (m *Machine) RenewChoice() Choose { return m.choice.describe() }
 
 // ExpectsCopy reports whether a secondary is being made here, or a request for one waits.
-func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.standby.offer.from != "" }
+func (m *Machine) ExpectsCopy() bool { return m.state == Syncing || m.ready.offer.from != "" }
 
 // retryChoiceLater reports why the VM gets no secondary now, and schedules the next attempt.
 func (m *Machine) retryChoiceLater(why string) {

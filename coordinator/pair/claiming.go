@@ -81,7 +81,7 @@ type claim struct {
 func (m *Machine) toClaiming(c claim, reason string) {
 	r := m.owner.Record
 	// The record names only other hosts, and no operator has overruled it.
-	belongsToOthers := r.Primary != m.cfg.Self && r.Standby != m.cfg.Self && r.Generation != c.against
+	belongsToOthers := r.Primary != m.cfg.Self && r.Secondary != m.cfg.Self && r.Generation != c.against
 	if r.Exists() && (r.Ended || belongsToOthers) {
 		m.handleChangedRecord() // there is nothing to be claimed
 		return
@@ -276,7 +276,7 @@ func (st *claimingState) evaluateRecord() {
 		m.toStopped(m.owner.Record.Reason, stopEnd)
 	case m.owner.OwnsAlone():
 		st.finish()
-	case st.waits && m.owner.Record.Standby == m.cfg.Self:
+	case st.waits && m.owner.Record.Secondary == m.cfg.Self:
 		// The local QEMU has not left COLO yet. stopWaiting writes the claim.
 	case m.owner.IsClaimable(), st.overrulesRecord():
 		// The record is missing, still names this host in either role, or is overruled.

@@ -11,7 +11,7 @@ package pair
 
 // MissesPrimary reports whether the present reason is that the primary does not answer, and how the
 // VM can be started here.
-func (m *Machine) MissesPrimary() bool { return m.state == Standby && m.disks.OffersStart(m.clock.now) }
+func (m *Machine) MissesPrimary() bool { return m.state == Ready && m.disks.OffersStart(m.clock.now) }
 
 // Loses says what is lost if the VM is started from the disks here. It returns "" while the VM has
 // a QEMU or a role on this host, or runs on another host.
@@ -96,7 +96,7 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	case m.disks.Judge().Useless:
 		return m.disks.Judge().Lost
 	case losesNothing, a.Force, a.Op == OpForce: // the start goes ahead
-	case m.state == Standby && m.peers.isUp(m.owner.Record.Primary) && m.peers.lastStatus(m.owner.Record.Primary) != nil && m.peers.lastStatus(m.owner.Record.Primary).Images == "":
+	case m.state == Ready && m.peers.isUp(m.owner.Record.Primary) && m.peers.lastStatus(m.owner.Record.Primary) != nil && m.peers.lastStatus(m.owner.Record.Primary).Images == "":
 		// The primary's host answers, and reports nothing against its own images.
 		return m.explainBusy() // the primary's host starts the VM, or reports why not
 	default:

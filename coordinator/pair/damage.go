@@ -18,7 +18,7 @@ func (m *Machine) explainDamage(node string) string {
 
 // doDisksDiffer reports whether the disks of the two hosts in the ownership record are known to
 // differ.
-func (m *Machine) doDisksDiffer() bool { return m.explainDamage(m.owner.Record.Standby) != "" }
+func (m *Machine) doDisksDiffer() bool { return m.explainDamage(m.owner.Record.Secondary) != "" }
 
 // explainDiskChoice tells an operator how to continue a VM that has lost its primary while the
 // disks differ.
@@ -28,14 +28,14 @@ func (m *Machine) explainDiskChoice() string {
 }
 
 func (m *Machine) explainHeldTakeover() string {
-	host := m.owner.Record.Standby
+	host := m.owner.Record.Secondary
 	return "the disks differ, so host " + host + " does not take over. To continue with its disks, run colod failover " + m.cfg.Pair + " --force on host " + host
 }
 
 // isSecondaryWaiting reports on the primary's host whether the secondary keeps its copy for an
 // operator's choice. It no longer does once it was chosen, even if the record does not show that.
 func (m *Machine) isSecondaryWaiting() bool {
-	s := m.peers.lastStatus(m.owner.Record.Standby)
+	s := m.peers.lastStatus(m.owner.Record.Secondary)
 	isIdle := s != nil && s.HasQEMU && s.Role != Primary && s.State != Claiming && s.State != Promoting
 	return isIdle && m.owner.Record.Primary == m.cfg.Self && m.doDisksDiffer()
 }
@@ -50,7 +50,7 @@ func (m *Machine) followsOtherDisks() bool {
 // operator because the disks differ. In Idle, a restarted colod has found that secondary.
 func (m *Machine) awaitsDiskChoice() bool {
 	primary := m.peers.lastStatus(m.owner.Record.Primary)
-	isFound := m.state == Idle && m.qemu.isActive() && m.owner.Record.Standby == m.cfg.Self && (primary == nil || !primary.HasQEMU)
+	isFound := m.state == Idle && m.qemu.isActive() && m.owner.Record.Secondary == m.cfg.Self && (primary == nil || !primary.HasQEMU)
 	return m.doDisksDiffer() && (m.secondary.heldTakeover != "" || isFound)
 }
 

@@ -40,7 +40,7 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 				t.Errorf("%s: host %s only says %q", name, host, reason)
 			}
 			s.play("event b Ask Op=failover", "event a Ask Op=start", "event b Ask Op=start", "pass 2s")
-			if s.recs[""].Standby != "b" || !s.node("b").m.HasQEMU() {
+			if s.recs[""].Secondary != "b" || !s.node("b").m.HasQEMU() {
 				t.Errorf("%s: a command without --force has chosen:\n%s", name, s.out.String())
 			}
 			s.play(map[string]string{"a": "event a Ask Op=start Force=true", "b": "event b Ask Op=force"}[host], "pass 5s")
@@ -60,7 +60,7 @@ func TestChoiceBesideAHungPrimary(t *testing.T) {
 	if !strings.Contains(s.out.String(), "colod failover g --force on host b") {
 		t.Errorf("nobody is told:\n%s", s.out.String())
 	}
-	if s.play("away b", "event b Ask Op=force", "pass 20s"); s.node("b").m.Role() != Secondary || s.recs[""].Standby != "b" {
+	if s.play("away b", "event b Ask Op=force", "pass 20s"); s.node("b").m.Role() != Secondary || s.recs[""].Secondary != "b" {
 		t.Errorf("without the witness, host b has left its primary:\n%s", s.out.String())
 	}
 	if s.play("back b", "event b Ask Op=force", "pass 5s"); s.recs[""].Primary != "b" || s.node("a").m.Role() == Primary {

@@ -14,7 +14,7 @@ var meanings = []struct {
 	text  string
 }{
 	{Idle, "this host has no role. colod has just started, or waits for the other host to take over, or may not start the VM"},
-	{Standby, "this host can run the secondary. The VM runs on another host"},
+	{Ready, "this host can run the secondary. The VM runs on another host"},
 	{Syncing, "the VM is being copied to the secondary. It is not protected yet"},
 	{Protected, "both copies run, and either host may be lost"},
 	{Checkpointing, "the VM is protected, and a checkpoint is being taken"},

@@ -2,7 +2,7 @@ package pair
 
 // This file handles the state Fenced: a QEMU on this host must not continue, usually because the
 // ownership record names another host. This host blocks the VM's output, ends its own QEMU, and
-// then goes to Standby or Stopped. The command that fences another host is a different thing (see
+// then goes to Ready or Stopped. The command that fences another host is a different thing (see
 // claiming.go).
 
 // fencing is the data of the state Fenced. gone is true once QEMU has ended.
@@ -60,5 +60,5 @@ func (m *Machine) stepFenced(ev Event) {
 		m.toStopped(m.owner.Record.Reason, stopKeep)
 		return
 	}
-	m.toStandby(m.reason)
+	m.toReady(m.reason)
 }

@@ -87,7 +87,7 @@ func (m *Machine) askForce(a Ask) string {
 		}
 		m.force(promoteFree, Alone, "forced by an operator: the copy on this host becomes the primary")
 		return ""
-	case (m.state == Idle || m.state == Standby) && m.qemu.id == 0 && m.qemu.ending == 0 && m.qemu.finding == 0:
+	case (m.state == Idle || m.state == Ready) && m.qemu.id == 0 && m.qemu.ending == 0 && m.qemu.finding == 0:
 		// This host is known to have no QEMU, so the VM has to boot.
 		return m.startFromLocalDisks(a)
 	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:

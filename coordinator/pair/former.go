@@ -18,7 +18,7 @@ func (st *idleState) restoreFormerRecord() {
 	st.schedulePoll()
 	names := m.peers.order
 	if !former.Ended { // the record of a VM that ended long ago may name a host that is gone
-		names = append([]string{former.Primary, former.Standby}, names...)
+		names = append([]string{former.Primary, former.Secondary}, names...)
 	}
 	for _, name := range names {
 		switch s := m.peers.lastStatus(name); {

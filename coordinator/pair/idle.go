@@ -99,7 +99,7 @@ func (st *idleState) handleEvent(ev Event) {
 			return
 		}
 	case Received:
-		if ev.From == m.owner.Record.Standby {
+		if ev.From == m.owner.Record.Secondary {
 			switch msg := ev.Msg.(type) {
 			case COLOBroken:
 				st.remindSecondary(msg.Session)
@@ -120,7 +120,7 @@ func (st *idleState) handleEvent(ev Event) {
 // may have missed the first message.
 func (st *idleState) remindSecondary(session string) {
 	m := st.m
-	switch to := m.owner.Record.Standby; {
+	switch to := m.owner.Record.Secondary; {
 	case st.wait != waitTakeover || m.qemu.isActive() || session == "":
 	case session == st.givenSession:
 		// An operator asked for this takeover, so maintenance does not hold it back.
@@ -133,7 +133,7 @@ func (st *idleState) remindSecondary(session string) {
 // remindIfSecondary calls remindSecondary if the host that the record names as secondary reports
 // that it still runs a secondary.
 func (st *idleState) remindIfSecondary() {
-	if s := st.m.peers.lastStatus(st.m.owner.Record.Standby); s != nil && s.HasQEMU && s.Role == Secondary {
+	if s := st.m.peers.lastStatus(st.m.owner.Record.Secondary); s != nil && s.HasQEMU && s.Role == Secondary {
 		st.remindSecondary(s.Session)
 	}
 }
@@ -193,7 +193,7 @@ func (st *idleState) chooseState() {
 	case !m.owner.Record.Exists() && hasQEMU:
 		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
-		m.toStandby("waiting for host " + m.cfg.firstNode() + " to start the VM")
+		m.toReady("waiting for host " + m.cfg.firstNode() + " to start the VM")
 	case hasQEMU && m.owner.RestartedAfterEnd():
 		// The witness's record says that the VM has ended, but the VM was started here since.
 		st.wait = waitCreate
@@ -203,14 +203,14 @@ func (st *idleState) chooseState() {
 	case m.owner.Record.Primary == m.cfg.Self:
 		st.chooseAsPrimary(hasQEMU)
 	case !hasQEMU:
-		m.toStandby("the VM runs on host " + m.owner.Record.Primary)
+		m.toReady("the VM runs on host " + m.owner.Record.Primary)
 	case m.hasHandedOverQEMU():
 		// The QEMU here is the paused former primary of a switchover (kept.go).
 		st.awaitHandover()
 	case m.ranUnderFormerArbiter():
 		// The QEMU here was the primary by the record of a replaced witness (record.go).
 		st.awaitNewPrimary()
-	case m.owner.Record.Standby == m.cfg.Self:
+	case m.owner.Record.Secondary == m.cfg.Self:
 		st.chooseAsSecondary()
 	default:
 		m.toFenced("the VM belongs to host " + m.owner.Record.Primary + ", and this host is not its secondary")
@@ -238,15 +238,15 @@ func (st *idleState) chooseAsPrimary(hasQEMU bool) {
 		// The VM was shut down while the witness did not answer. It runs nowhere, and nobody has
 		// asked for a start since, so the shutdown is recorded now.
 		m.toStopped(unrecordedEnd, stopRecord)
-	case m.owner.Record.Standby == "" && hasQEMU:
+	case m.owner.Record.Secondary == "" && hasQEMU:
 		// The mark Resume in the record says that colod paused the VM, and not an operator.
 		if m.qemu.paused && ownership.ParseReason(m.owner.Record.Reason).Resume {
 			m.qemu.keepPaused, m.qemu.resumeWhenFreed = false, true
 		}
 		m.toPromoting(promoteFree, Alone, "the VM runs here already and is adopted")
-	case m.owner.Record.Standby == "" && m.qemu.unmanaged:
+	case m.owner.Record.Secondary == "" && m.qemu.unmanaged:
 		m.toPromoting(promoteLaunch, Alone, "the VM runs here without colod and is adopted")
-	case m.owner.Record.Standby == "" && m.explainHeldStart() != "":
+	case m.owner.Record.Secondary == "" && m.explainHeldStart() != "":
 		if st.wait != waitHeld {
 			m.toHeld("the VM does not run")
 		}
@@ -280,7 +280,7 @@ func (st *idleState) chooseAsPrimary(hasQEMU bool) {
 			m.clock.set(timerPhase, m.cfg.TakeoverWait)
 			m.sendStatus()
 		}
-		if m.owner.Record.Standby == "" || m.doDisksDiffer() {
+		if m.owner.Record.Secondary == "" || m.doDisksDiffer() {
 			m.reportWait(st.explainWait())
 		}
 		st.schedulePoll()

@@ -90,7 +90,7 @@ func (st *idleState) explainWait() (why string, needsOperator bool) {
 		return m.explainDiskChoice(), true
 	}
 	// Without a secondary in the record, the other host is the one that handed the VM over.
-	if s := m.peers.lastStatus(other); m.owner.Record.Standby == "" && s != nil && s.HasQEMU {
+	if s := m.peers.lastStatus(other); m.owner.Record.Secondary == "" && s != nil && s.HasQEMU {
 		return "host " + other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on host " + other +
 			". To start it from the disks of host " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true
 	}

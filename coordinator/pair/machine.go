@@ -40,7 +40,7 @@ const restartMemory = 10 * time.Minute
 // concurrent use.
 //
 // Machine itself routes events, accepts operators' requests and makes the transitions (the methods
-// toStandby, toClaiming and so on). The rest is divided between parts and handlers.
+// toReady, toClaiming and so on). The rest is divided between parts and handlers.
 type Machine struct {
 	cfg    Config
 	boot   uint64 // identifies this run of colod
@@ -78,7 +78,7 @@ type Machine struct {
 	//   - wish completes a restart of the VM on whichever host survives.
 	//   - remedy gives up a faulty or slow secondary, or lets the secondary replace such a primary.
 	idle      idleState
-	standby   standbyState
+	ready     readyState
 	syncing   syncingState
 	secondary secondaryState
 	claiming  claimingState
@@ -130,7 +130,7 @@ func New(cfg Config) *Machine {
 		m.peers.ensure(name)
 	}
 
-	m.idle.m, m.standby.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
+	m.idle.m, m.ready.m, m.syncing.m, m.secondary.m, m.claiming.m = m, m, m, m, m
 	m.promoting.m, m.stopped.m, m.switching.m, m.planner.m, m.handover.m, m.shutdown.m = m, m, m, m, m, m
 	m.namesakes.m, m.selection.m, m.drain.m, m.wish.m, m.remedy.m = m, m, m, m, m
 	return m
@@ -147,7 +147,7 @@ func (m *Machine) Reason() string {
 	if m.clock.isSet(timerGrace) && !m.handover.down {
 		return m.reason + "; " + beingShutDown + ", and has " + m.shutdown.grace.String() + " for that"
 	}
-	if m.drain.on && m.state == Standby {
+	if m.drain.on && m.state == Ready {
 		return m.reason + "; " + hostIsDrained
 	}
 	if why := m.Halted(); why != "" {
@@ -217,8 +217,8 @@ func (m *Machine) dispatch(ev Event) {
 	switch m.state {
 	case Idle:
 		m.idle.handleEvent(ev)
-	case Standby:
-		m.standby.handleEvent(ev)
+	case Ready:
+		m.ready.handleEvent(ev)
 	case Syncing:
 		if m.role == Primary {
 			m.syncing.handleAsPrimary(ev)
@@ -268,7 +268,7 @@ func (m *Machine) settle() {
 	// The witness does not answer, and the time to wait for it (QuitWait) is over.
 	hasGivenUpOnWitness := m.owner.ArbiterDown && !m.clock.isSet(timerQuit)
 	switch m.state {
-	case Standby:
+	case Ready:
 		// A waiver is a former secondary's promise not to take over, with which the primary can
 		// continue without the witness (waived.go). This host gives it only after it has withdrawn
 		// its stored note that its disks are current. SaveOp is not 0 while that note is written.
@@ -338,7 +338,7 @@ func (m *Machine) become(s State, r Role, reason string) {
 		m.choice.op = 0 // a choice of a host that the old state asked for no longer counts
 	}
 	switch s {
-	case Standby, Stopped, Fenced:
+	case Ready, Stopped, Fenced:
 		m.qemu.keepPaused, m.qemu.resumeWhenFreed, m.qemu.unmanaged = false, false, false
 		m.forced, m.startRequested, m.choice.restore, m.disks.Forced = false, false, false, false
 		m.clock.clear(timerForce)

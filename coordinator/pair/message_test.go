@@ -18,7 +18,7 @@ var samples = []Message{
 	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
-	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Primary: "a", Standby: "b", Reason: "protected"}},
+	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Primary: "a", Secondary: "b", Reason: "protected"}},
 	Abort{Session: "ab-1", Reason: "link lost"},
 	PeerQEMUDied{Session: "ab-1", Generation: 8, Reason: "killed"},
 	PeerEnded{Generation: 8, Reason: "guest-shutdown"},
@@ -81,7 +81,7 @@ func TestNoGoNameIsSent(t *testing.T) {
 
 // A host of e72ed8ef decides by these fields, although no other host reads them.
 func TestStatusAnnouncesWaiversAndCards(t *testing.T) {
-	body, err := json.Marshal(standby(t).buildStatus())
+	body, err := json.Marshal(newReadyMachine(t).buildStatus())
 	must.OK(t, err)
 	for _, field := range []string{`"waives":true`, `"many_cards":true`} {
 		if !strings.Contains(string(body), field) {
@@ -169,9 +169,9 @@ func anyEvent(m *Machine, k, arg byte) Event {
 		rec.Primary = "b"
 	}
 	if arg&4 != 0 {
-		rec.Standby = map[string]string{"a": "b", "b": "a"}[rec.Primary]
+		rec.Secondary = map[string]string{"a": "b", "b": "a"}[rec.Primary]
 	}
-	rec.Ended = arg&8 != 0 && rec.Standby == ""
+	rec.Ended = arg&8 != 0 && rec.Secondary == ""
 	peer := "b"
 	if arg&32 != 0 {
 		peer = "c"
@@ -275,7 +275,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 43:
 		return VMReset{Op: m.qemu.resetting, Err: err}
 	case 44:
-		return Received{From: peer, Msg: Status{Boot: uint64(arg & 1), State: Standby, Ready: true, MaintenanceRev: uint64(arg >> 4), Maintenance: arg&8 != 0}}
+		return Received{From: peer, Msg: Status{Boot: uint64(arg & 1), State: Ready, Ready: true, MaintenanceRev: uint64(arg >> 4), Maintenance: arg&8 != 0}}
 	case 45:
 		return Saving{On: arg&1 != 0}
 	}

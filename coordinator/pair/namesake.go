@@ -17,7 +17,7 @@ type namesakes struct{ m *Machine }
 func (n namesakes) yield() bool {
 	m := n.m
 	hasOrWantsQEMU := m.qemu.isActive() || m.state == Claiming || m.state == Promoting
-	hasGivenUp := m.state == Fenced || m.state == Stopped || m.state == Standby
+	hasGivenUp := m.state == Fenced || m.state == Stopped || m.state == Ready
 	if !hasOrWantsQEMU || hasGivenUp || m.claiming.overrulesRecord() ||
 		!m.cfg.Identity.NamesAnotherMachine(m.qemu.id != 0) {
 		return false

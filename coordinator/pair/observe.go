@@ -21,7 +21,7 @@ import (
 // of the present state. It updates what the pair machine knows, and drops events that belong to an
 // earlier operation, QEMU or session. It reports whether the state's handler is to see the event.
 func (m *Machine) observe(ev Event) bool {
-	m.standby.dropWithdrawnOffer(ev)
+	m.ready.dropWithdrawnOffer(ev)
 	if id, ok := findQEMUID(ev); ok {
 		return id != 0 && id == m.qemu.id && m.observeQEMUEvent(ev)
 	}

@@ -17,7 +17,7 @@ func (m *Machine) Partner() string {
 	case m.owner.Record.Primary != m.cfg.Self:
 		return m.owner.Record.Primary
 	}
-	return m.owner.Record.Standby
+	return m.owner.Record.Secondary
 }
 
 // PeerUp reports whether the named host is connected.
@@ -66,7 +66,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		return false
 	case Prepare:
 		m.cfg.Identity.Hear(ev.From, msg.Identity) // stores the history of that host's disks
-		m.standby.receiveOffer(ev.From, msg)
+		m.ready.receiveOffer(ev.From, msg)
 		return false
 	case Abort:
 		m.retryWaiver(msg.Session)

@@ -7,8 +7,8 @@ import (
 	"colod/coordinator/witness"
 )
 
-// standby makes a pair machine that is ready to run a secondary for host a.
-func standby(t *testing.T) *Machine {
+// newReadyMachine makes a pair machine that is ready to run a secondary for host a.
+func newReadyMachine(t *testing.T) *Machine {
 	t.Helper()
 	m := New(Config{Pair: "g", Self: "b", Peers: []string{"a", "c"}, Strict: true})
 	m.Step(Start{Boot: 1})
@@ -17,7 +17,7 @@ func standby(t *testing.T) *Machine {
 	m.Step(QEMUFound{Op: m.qemu.finding})
 	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 3, Primary: "a"}})
 	m.Step(Muted{Op: m.path.muting})
-	if m.State() != Standby || !m.isReady() {
+	if m.State() != Ready || !m.isReady() {
 		t.Fatalf("%s, %s", m.State(), m.Reason())
 	}
 	return m
@@ -39,17 +39,17 @@ func sent[M Message](acts []Action) map[string]M {
 // TestPrepareOfAnotherThanThePrimary: a host that the record does not name as the primary gets no
 // secondary, however new a record it reports.
 func TestPrepareOfAnotherThanThePrimary(t *testing.T) {
-	m := standby(t)
+	m := newReadyMachine(t)
 	acts := m.Step(Received{From: "c", Msg: Prepare{Session: "c-1", Generation: 3}})
-	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Standby {
+	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Ready {
 		t.Fatalf("the same generation: %v", acts)
 	}
 	acts = m.Step(Received{From: "c", Msg: Prepare{Session: "c-2", Generation: 4}})
-	if len(sent[Refused](acts)) != 0 || m.State() != Standby {
+	if len(sent[Refused](acts)) != 0 || m.State() != Ready {
 		t.Fatalf("a newer generation is to be looked at: %v", acts)
 	}
-	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 4, Primary: "a", Standby: "d"}})
-	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Standby {
+	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 4, Primary: "a", Secondary: "d"}})
+	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Ready {
 		t.Fatalf("the record does not name it: %v", acts)
 	}
 	acts = m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}})
@@ -75,17 +75,17 @@ func TestPrepareOfAnotherThanThePrimary(t *testing.T) {
 // TestPrepareWithoutArbiter: a host that cannot read the record could not
 // take over, so it does not become a secondary.
 func TestPrepareWithoutArbiter(t *testing.T) {
-	m := standby(t)
+	m := newReadyMachine(t)
 	m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}})
 	acts := m.Step(RecordRead{Op: m.owner.ReadOp, Err: "no answer"})
-	if _, ok := sent[Refused](acts)["a"]; !ok || m.State() != Standby {
+	if _, ok := sent[Refused](acts)["a"]; !ok || m.State() != Ready {
 		t.Fatalf("%v", acts)
 	}
 }
 
 // TestWishOfAnotherNode: the primary answers the host that has forwarded a request.
 func TestWishOfAnotherNode(t *testing.T) {
-	m := standby(t)
+	m := newReadyMachine(t)
 	acts := m.Step(Ask{ID: 7, Op: OpMigrate, Target: "c", Role: Primary})
 	want := Request{Op: OpMigrate, Target: "c", Role: Primary}
 	if got := sent[Request](acts)["a"]; got != want {

@@ -17,7 +17,7 @@ import (
 // Terms and names from other files:
 //   - A Status is what another host reports of itself (message.go). Its HasQEMU says that a QEMU runs
 //     there, Arbiter names its witness, and Identity is the history of its disks.
-//   - A host in Standby has no copy, and could run a secondary. In Claiming and Promoting, a host
+//   - A host in Ready has no copy, and could run a secondary. In Claiming and Promoting, a host
 //     is still becoming the primary.
 //   - cfg.Identity compares the histories of the hosts' disks (package identity).
 //   - A drained host refuses secondaries, because an operator is emptying it (drain.go).
@@ -225,7 +225,7 @@ func (ps *peerSet) findPrimary() string {
 // one.
 func (ps *peerSet) hasNoQEMU(name string) bool {
 	p := ps.lastStatus(name)
-	return p != nil && !p.HasQEMU && (p.State == Standby || p.State == Idle || p.State == Stopped)
+	return p != nil && !p.HasQEMU && (p.State == Ready || p.State == Idle || p.State == Stopped)
 }
 
 // explainRunningVM names a connected host that has the VM or is starting it. It returns "" if
@@ -276,7 +276,7 @@ func (ps *peerSet) explainNotReady(name string) string {
 		return ps.cfg.Identity.CheckTarget(name)
 	case p.status.Cause == CauseDrained:
 		return ExplainDrained(name)
-	case p.status.State == Standby:
+	case p.status.State == Ready:
 		return "host " + name + " is not ready: it is getting ready"
 	default:
 		return "host " + name + " is not ready: " + p.status.State.Word() + ": " + p.status.Reason

@@ -27,10 +27,10 @@ func TestPeerSetReadsStatus(t *testing.T) {
 		newest                         uint64
 		ready, rival, newer, hasNoQEMU bool
 	}{
-		{name: "ready", status: Status{Arbiter: "x", State: Standby, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
+		{name: "ready", status: Status{Arbiter: "x", State: Ready, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
 		{name: "newer primary", status: Status{Arbiter: "x", State: Solo, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
 		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7},
-		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Standby, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
+		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Ready, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
 		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Solo, Role: Primary, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
 	} {
 		ps := newPeerSet()
@@ -78,7 +78,7 @@ func TestLostRivalStillCounts(t *testing.T) {
 	if ps.storeStatus("b", &Status{State: Idle}); ps.explainRival() == "" {
 		t.Error("a rival whose colod is starting is forgotten")
 	}
-	if ps.storeStatus("b", &Status{Arbiter: "x", State: Standby}); ps.explainRival() != "" {
+	if ps.storeStatus("b", &Status{Arbiter: "x", State: Ready}); ps.explainRival() != "" {
 		t.Error("a node that uses this arbiter now is still a rival")
 	}
 }

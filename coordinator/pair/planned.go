@@ -358,7 +358,7 @@ func (p *planner) handleSwap(ev Swapped) {
 	m := p.m
 	// A lost swap is as good as a won one if the record names only this host, as after an earlier
 	// swap with an unknown outcome, and no late write can change that.
-	isDropRecorded := m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
+	isDropRecorded := m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Secondary == "" && !m.owner.Record.Ended && !m.owner.HasUnconfirmedWrite()
 	switch {
 	case ev.Outcome == SwapWon, ev.Outcome == SwapLost && isDropRecorded:
 		reason := p.explainDrop()

@@ -190,7 +190,7 @@ func (m *Machine) quitAsPrimary() {
 // checkRecordProtected calls handleChangedRecord unless the ownership record still names this host
 // as the primary and the session's other host as the secondary, and the VM has not ended.
 func (m *Machine) checkRecordProtected() {
-	if m.owner.Record.Primary != m.cfg.Self || m.owner.Record.Standby != m.partner || m.owner.Record.Ended {
+	if m.owner.Record.Primary != m.cfg.Self || m.owner.Record.Secondary != m.partner || m.owner.Record.Ended {
 		m.handleChangedRecord()
 	}
 }

@@ -31,7 +31,7 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 	}
 	for _, name := range ps.order {
 		r := m.owner.Record
-		hasPart := name == m.partner || !r.Ended && (name == r.Primary || name == r.Standby)
+		hasPart := name == m.partner || !r.Ended && (name == r.Primary || name == r.Secondary)
 		switch p := ps.by[name]; {
 		case slices.Contains(ev.Peers, name):
 		case p.up || p.rival || hasPart: // a rival may run the VM under another witness

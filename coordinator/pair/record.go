@@ -157,7 +157,7 @@ func (m *Machine) mayRewriteRecord() bool {
 func (st *stoppedState) hasEndedLastCopy() bool {
 	m := st.m
 	return m.state == Stopped && st.record && m.owner.Record.Primary == m.cfg.Self &&
-		m.peers.hasNoQEMU(m.owner.Record.Standby) && !m.peers.knowsNewerRecord()
+		m.peers.hasNoQEMU(m.owner.Record.Secondary) && !m.peers.knowsNewerRecord()
 }
 
 // reportStaleRecord returns what is wrong with the witness's record and what an operator can do. A
@@ -172,9 +172,9 @@ func (m *Machine) reportStaleRecord() string {
 	}
 	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the witness. %s: colod failover %s --force",
 		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)
-	if m.state == Idle || m.state == Standby || m.state == Claiming {
+	if m.state == Idle || m.state == Ready || m.state == Claiming {
 		m.reportWait(why, true)
-		m.standby.runsOn = "" // the reason is set again once the record is no longer stale
+		m.ready.runsOn = "" // the reason is set again once the record is no longer stale
 	}
 	if m.state == Idle {
 		m.idle.wait = waitFacts
@@ -198,7 +198,7 @@ func (m *Machine) rewriteStaleRecord() {
 		if m.owner.IsUsurped() {
 			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.Pair)})
 		}
-		m.swapRecord(witness.Record{Primary: m.owner.Record.Primary, Standby: m.owner.Record.Standby}, "written again: the witness had an older record")
+		m.swapRecord(witness.Record{Primary: m.owner.Record.Primary, Secondary: m.owner.Record.Secondary}, "written again: the witness had an older record")
 	case m.owner.RewriteRequested:
 		m.answerRewrite("there is nothing to force; " + m.state.Describe(m.reason))
 	}

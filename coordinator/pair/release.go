@@ -115,7 +115,7 @@ func (p *planner) handleReleaseEvent(ev Event) bool {
 			m.clock.set(timerSwitch, m.cfg.RecordPoll)
 		case ev.Outcome == SwapFailed:
 			p.abortRelease("the ownership record cannot be written: " + ev.Err)
-		case m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Standby == "" && !m.owner.Record.Ended:
+		case m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Secondary == "" && !m.owner.Record.Ended:
 			// The swap was lost, but the record still names only this host, so try again.
 			p.recordRelease()
 		default:

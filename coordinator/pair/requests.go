@@ -139,7 +139,7 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 	why := s.Describe(reason)
 	for _, o := range operations {
 		switch {
-		case o.op == OpStart && s == Standby && slices.ContainsFunc(q.pending, func(a Ask) bool { return a.Op == OpStart && a.to != "" }):
+		case o.op == OpStart && s == Ready && slices.ContainsFunc(q.pending, func(a Ask) bool { return a.Op == OpStart && a.to != "" }):
 			// The host to which the request was passed on has started the VM, and will reply.
 		case slices.Contains(o.done, s):
 			q.answer(o.op, "")
@@ -153,7 +153,7 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 		q.answer(OpSwitchover, "")
 	case s == Solo: // the VM has stayed here
 		q.answer(OpFailover, why)
-	case s == Standby && q.owner.Record.Primary != q.cfg.Self: // the other host has taken over
+	case s == Ready && q.owner.Record.Primary != q.cfg.Self: // the other host has taken over
 		q.answer(OpFailover, "")
 	}
 }

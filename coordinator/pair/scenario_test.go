@@ -425,7 +425,7 @@ func (s *story) line(text string) {
 		s.recs = map[string]witness.Record{}
 		maps.Copy(s.recs, s.saved)
 	case "seed": // witness, primary, secondary
-		s.recs[f[1]] = witness.Record{Pair: "g", Generation: 2, Primary: f[2], Standby: strings.Join(f[3:], "")}
+		s.recs[f[1]] = witness.Record{Pair: "g", Generation: 2, Primary: f[2], Secondary: strings.Join(f[3:], "")}
 	case "nodes":
 		count, err := strconv.Atoi(f[1])
 		if err != nil {

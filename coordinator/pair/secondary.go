@@ -109,7 +109,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 			}
 		case m.owner.Record.Ended:
 			m.toStopped(m.owner.Record.Reason, stopEnd)
-		case m.owner.Record.Primary != m.partner || m.owner.Record.Standby != m.cfg.Self:
+		case m.owner.Record.Primary != m.partner || m.owner.Record.Secondary != m.cfg.Self:
 			m.toFenced("the ownership record no longer names this host: " + m.owner.Record.String())
 		case st.isChosen:
 			st.isChosen = false
@@ -123,7 +123,7 @@ func (st *secondaryState) handleEvent(ev Event) {
 		}
 	case QEMUDied:
 		m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
-		m.toStandby("QEMU on this host died: " + ev.Reason)
+		m.toReady("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:

@@ -66,7 +66,7 @@ func (m *Machine) askStop(a Ask) string {
 		s.held = append(s.held, a)
 	case m.explainKill(a, m.peers.findPrimary()) != "":
 		return m.explainKill(a, m.peers.findPrimary())
-	case (m.role == Secondary || m.state == Standby) && m.requests.forward(a):
+	case (m.role == Secondary || m.state == Ready) && m.requests.forward(a):
 		m.requests.addForwarded(a)
 	default:
 		return m.explainBusy()

@@ -25,7 +25,7 @@ var shutdownCases = []shutdownCase{
 	{"at the secondary", "protected", "b", Protected, "", "a"},
 	{"in a checkpoint", "protected; hold a Trigger; event a Diverged Reason=x; settle", "a", Checkpointing, "go a", "a"},
 	{"unprotected", "start a; pass 1s", "a", Solo, "", "a"},
-	{"at a ready node", "config a AutoProtect=false; protected", "b", Standby, "", "a"},
+	{"at a ready node", "config a AutoProtect=false; protected", "b", Ready, "", "a"},
 	{"secondary is launched", "hold b LaunchQEMU; protected", "a", Syncing, "go b", "a"},
 	{"data paths are linked", "hold a Link; protected", "a", Syncing, "", "a"},
 	{"in a copy", whileCopying, "a", Syncing, "", "a"},

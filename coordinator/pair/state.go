@@ -15,9 +15,9 @@ const (
 	// for a running QEMU. A primary whose QEMU died while the record named a secondary also waits
 	// here, for the other host to take over.
 	Idle State = iota + 1
-	// Standby: another host is the primary, or is about to be. No QEMU runs here, and output is
+	// Ready: another host is the primary, or is about to be. No QEMU runs here, and output is
 	// blocked. The state ends when the primary asks for a secondary.
-	Standby
+	Ready
 	// Syncing: the VM is being copied to the secondary. The primary still owns the VM alone, until
 	// the ownership record names the secondary.
 	Syncing
@@ -37,7 +37,7 @@ const (
 	// ends when an operator starts the VM, or when another host becomes the primary.
 	Stopped
 	// Fenced: the ownership record names the other host although a QEMU runs here. Its output is
-	// blocked and it is ended. Then this host enters Standby.
+	// blocked and it is ended. Then this host enters Ready.
 	Fenced
 	// Switching: primary and secondary exchange their roles. The QEMU here is paused or faulty, and
 	// the other host has been asked to take over. If that host cannot, the VM continues here.
@@ -45,7 +45,7 @@ const (
 )
 
 var stateNames = map[State]string{
-	Idle: "idle", Standby: "standby", Syncing: "syncing", Protected: "protected",
+	Idle: "idle", Ready: "standby", Syncing: "syncing", Protected: "protected",
 	Checkpointing: "checkpointing", Claiming: "claiming", Promoting: "promoting",
 	Solo: "solo", Stopped: "stopped", Fenced: "fenced", Switching: "switching",
 }
@@ -90,30 +90,30 @@ type Transition struct {
 // Syncing. The record then names this host, and no secondary or one that has left for good. The one
 // exception is OpForce, which does not wait for the record.
 var Transitions = []Transition{
-	{Idle, Standby, "the record names the other host as primary, or there is none and this host is not the VM's first host"},
+	{Idle, Ready, "the record names the other host as primary, or there is none and this host is not the VM's first host"},
 	{Idle, Promoting, "the record names this host and no secondary: colod adopts the QEMU that runs here, or starts one"},
 	{Idle, Claiming, "the record names this host and a secondary, and the VM is to continue here; or a secondary was found here and the primary does not answer; or a write by the previous run of colod may still arrive; or an operator continues a VM that was handed over"},
 	{Idle, Fenced, "QEMU was found here although the record names the other host; or the VM that was handed over runs there"},
 	{Idle, Stopped, "the record says that the VM was shut down, or another program has migrated it"},
 
-	{Standby, Syncing, "the primary asks for a secondary"},
-	{Standby, Idle, "the record names this host as primary again"},
-	{Standby, Stopped, "the record says that the VM was shut down"},
-	{Standby, Claiming, "the record names this host as secondary, and the primary's host does not come back, or without its disks; or an operator starts the VM here"},
+	{Ready, Syncing, "the primary asks for a secondary"},
+	{Ready, Idle, "the record names this host as primary again"},
+	{Ready, Stopped, "the record says that the VM was shut down"},
+	{Ready, Claiming, "the record names this host as secondary, and the primary's host does not come back, or without its disks; or an operator starts the VM here"},
 
 	{Syncing, Protected, "the first checkpoint is done, and the record names the secondary"},
 	{Syncing, Solo, "(primary) protection failed before anything was changed here"},
 	{Syncing, Promoting, "(primary) protection failed on the way, and the VM continues unprotected; or QEMU died and is started again"},
 	{Syncing, Claiming, "(primary) the other side was lost while the record was being written; (secondary) the primary is lost, and the record names this host as secondary"},
 	{Syncing, Idle, "(primary) QEMU on this host died while the record was being written, so the other host may take over; or maintenance prevents its start"},
-	{Syncing, Standby, "(secondary) QEMU could not be prepared, or died"},
+	{Syncing, Ready, "(secondary) QEMU could not be prepared, or died"},
 	{Syncing, Fenced, "(secondary) the primary gave up, or is lost before the record named this host"},
 	{Syncing, Stopped, "the VM was shut down on purpose"},
 
 	{Protected, Checkpointing, "(primary) a divergence, the timer or an operator asks for a checkpoint; (secondary) its QEMU stops for one"},
 	{Protected, Claiming, "the other side is lost"},
 	{Protected, Idle, "(primary) QEMU on this host died or was handed over: the other host takes over"},
-	{Protected, Standby, "(secondary) QEMU on this host died"},
+	{Protected, Ready, "(secondary) QEMU on this host died"},
 	{Protected, Fenced, "the record names the other host and not this one"},
 	{Protected, Stopped, "the VM was shut down on purpose"},
 
@@ -125,7 +125,7 @@ var Transitions = []Transition{
 	{Checkpointing, Claiming, "the other side is lost, or did not finish the checkpoint in time"},
 	{Checkpointing, Switching, "(primary) QEMU on this host does not answer, or its disk has failed a write: the other host is to take over"},
 	{Checkpointing, Idle, "(primary) QEMU on this host died or was handed over: the other host takes over"},
-	{Checkpointing, Standby, "(secondary) QEMU on this host died"},
+	{Checkpointing, Ready, "(secondary) QEMU on this host died"},
 	{Checkpointing, Fenced, "the record names the other host and not this one"},
 	{Checkpointing, Stopped, "the VM was shut down on purpose"},
 
@@ -147,7 +147,7 @@ var Transitions = []Transition{
 	{Solo, Fenced, "the record names the other host"},
 	{Solo, Stopped, "the VM was shut down on purpose, or dies again and again"},
 
-	{Stopped, Standby, "the VM runs on the other host"},
+	{Stopped, Ready, "the VM runs on the other host"},
 	{Stopped, Promoting, "an operator starts the VM here"},
 	{Stopped, Claiming, "an operator starts the VM here, and the record still names a secondary"},
 
@@ -157,7 +157,7 @@ var Transitions = []Transition{
 	{Switching, Idle, "QEMU on this host died: the other host takes over; or the other host won the record, and is lost before the VM is known to run there"},
 	{Switching, Stopped, "the VM was shut down on purpose"},
 
-	{Fenced, Standby, "QEMU on this host is ended"},
+	{Fenced, Ready, "QEMU on this host is ended"},
 	{Fenced, Stopped, "QEMU on this host is ended, and the VM with it"},
 }
 

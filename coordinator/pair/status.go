@@ -44,7 +44,7 @@ func (m *Machine) sendStatus() {
 // output is blocked. It is not stopping, shutting down or drained, and no other machine has
 // replaced it.
 func (m *Machine) isReady() bool {
-	return m.state == Standby && m.qemu.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
+	return m.state == Ready && m.qemu.id == 0 && m.path.muted && !m.quit && !m.handover.on && !m.drain.on && !m.cfg.Identity.IsReplaced()
 }
 
 // setReason changes the reason of the present state, and sends it to the other hosts.

@@ -52,10 +52,10 @@ func TestPrimaryChoosesNoPartedHost(t *testing.T) {
 }
 
 func TestSecondaryRefusesAPartedSource(t *testing.T) {
-	for head, want := range map[identity.Epoch]State{"1.x": Syncing, "1.y": Standby} {
+	for head, want := range map[identity.Epoch]State{"1.x": Syncing, "1.y": Ready} {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Identity: trackHistory("a", "1.x")})
 		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Primary: "b"})
-		m.toStandby("")
+		m.toReady("")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3, Identity: trackHistory("b", head).Report()}})
 		if m.Step(Muted{Op: m.path.muting}); m.state != want {
@@ -100,7 +100,7 @@ func TestWaiverHoldsForItsSession(t *testing.T) {
 		s.play("protected", "away a", "cut")
 		waived := cmp.Or(earlier, a.m.Session())
 		s.play("lose a", "settle", "event a PeerUp Peer=b")
-		s.step(a, Received{From: "b", Msg: Status{Boot: 1, State: Standby, Waived: waived}})
+		s.step(a, Received{From: "b", Msg: Status{Boot: 1, State: Ready, Waived: waived}})
 		if s.play("pass 5s"); (a.m.State() == Claiming) != (earlier != "") {
 			t.Errorf("after a waiver of the session %s, a is %v", waived, a.m.State())
 		}
@@ -228,7 +228,7 @@ func TestUnknownSwapBlocksRunningAlone(t *testing.T) {
 		s := newStory(t)
 		s.play("start a", "pass 5s")
 		m := s.node("a").m
-		m.swapRecord(witness.Record{Primary: "a", Standby: "b"}, "")
+		m.swapRecord(witness.Record{Primary: "a", Secondary: "b"}, "")
 		m.observeSwap(Swapped{Op: m.owner.SwapOp, Outcome: outcome})
 		if m.owner.FinishRead(s.recs[""]); m.owner.MayRunAlone() != may {
 			t.Errorf("after the outcome %v, the VM may run alone: %v", outcome, !may)

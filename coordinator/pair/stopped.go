@@ -102,7 +102,7 @@ func (m *Machine) toStopped(reason string, mode stopMode) {
 // VM. It waits until no output can leave this host.
 func (st *stoppedState) recordEnd() {
 	m := st.m
-	if r := m.owner.Record; r.Exists() && !r.Ended && r.Primary != m.cfg.Self && r.Standby != m.cfg.Self {
+	if r := m.owner.Record; r.Exists() && !r.Ended && r.Primary != m.cfg.Self && r.Secondary != m.cfg.Self {
 		return // the VM has moved to another host, and still runs there: see reconcileRecord
 	}
 	// After a failed swap (MustReread), the next poll has to show the record first.
@@ -234,13 +234,13 @@ func (st *stoppedState) reconcileRecord() {
 	case m.owner.Record.Ended && m.owner.Record.Generation > st.gen+1 && m.owner.Record.Primary != m.cfg.Self && m.qemu.id == 0 && m.qemu.ending == 0:
 		// The record is at least two writes further, so another host has started and ended the VM
 		// since. The disks here are older now. The change of state causes that to be noted.
-		m.toStandby("the VM has run on host " + m.owner.Record.Primary + " since it was stopped here")
+		m.toReady("the VM has run on host " + m.owner.Record.Primary + " since it was stopped here")
 	case m.owner.Record.Ended:
 		st.record, st.deleting, st.gen, st.restart = false, false, m.owner.Record.Generation, ""
 	case m.owner.Record.Primary != m.cfg.Self && m.owner.Record.Exists():
 		st.record = false
 		if m.qemu.id == 0 && m.qemu.ending == 0 {
-			m.toStandby("the VM runs on host " + m.owner.Record.Primary)
+			m.toReady("the VM runs on host " + m.owner.Record.Primary)
 		}
 	default:
 		if st.await && m.owner.Record.Primary == m.cfg.Self {

@@ -51,7 +51,7 @@ func (ps *peerSet) isRival(name string) bool {
 	}
 	s := ps.lastStatus(name)
 	switch s.State {
-	case Standby, Stopped, Fenced:
+	case Ready, Stopped, Fenced:
 		// The second term: the VM is not new, and only the stranger has a record of it.
 		return s.HasQEMU || s.Generation != 0 && !ps.owner.Record.Exists()
 	}

@@ -107,7 +107,7 @@ func (st *switchingState) followRecord() {
 	switch {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
-	case m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Standby == "":
+	case m.owner.Record.Primary == m.cfg.Self && m.owner.Record.Secondary == "":
 		m.qemu.resumeWhenFreed = true
 		reason := "host " + m.partner + " gave the VM back: " + ownership.ParseReason(m.owner.Record.Reason).Text
 		m.cutSession()

@@ -50,7 +50,7 @@ const (
 type syncingState struct {
 	m *Machine
 	syncStage
-	// isImageRefused says that the pair machine's reason, in Solo or Standby, is a refusal with
+	// isImageRefused says that the pair machine's reason, in Solo or Ready, is a refusal with
 	// CauseMustKeepImage. A transition and replaceReason reset it.
 	isImageRefused bool
 }
@@ -149,7 +149,7 @@ func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.ste
 // noteRefusedImage is called on both hosts after a refusal has ended the synchronisation. It marks
 // the new state's reason if that names an image that has to be kept.
 func (st *syncingState) noteRefusedImage(cause Cause) {
-	if m := st.m; cause == CauseMustKeepImage && (m.state == Solo || m.state == Standby) {
+	if m := st.m; cause == CauseMustKeepImage && (m.state == Solo || m.state == Ready) {
 		st.isImageRefused = true
 	}
 }
@@ -300,7 +300,7 @@ func (st *syncingState) recordSecondary() {
 	if st.why != "" {
 		reason += ": " + st.why
 	}
-	m.swapRecord(witness.Record{Primary: m.cfg.Self, Standby: m.partner}, reason)
+	m.swapRecord(witness.Record{Primary: m.cfg.Self, Secondary: m.partner}, reason)
 }
 
 // handleSwap handles the outcome of recordSecondary.
@@ -401,7 +401,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 	case QEMULaunched:
 		if ev.Err != "" {
 			m.peers.send(m.partner, Refused{Session: m.session, Reason: clip(ev.Err), Cause: cmp.Or(ev.Cause, CauseOther)})
-			m.toStandby("the secondary could not be launched: " + ev.Err)
+			m.toReady("the secondary could not be launched: " + ev.Err)
 			st.noteRefusedImage(ev.Cause)
 			return
 		}
@@ -423,7 +423,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Armed:
-			if msg.Session == m.session && msg.Record.Pair == m.cfg.Pair && msg.Record.Standby == m.cfg.Self {
+			if msg.Session == m.session && msg.Record.Pair == m.cfg.Pair && msg.Record.Secondary == m.cfg.Self {
 				m.owner.Learn(msg.Record)
 				m.toProtectedSecondary()
 			}
@@ -458,7 +458,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 		st.handlePrimaryLoss("colod on host " + m.partner + " was started again")
 	case QEMUDied:
 		m.peers.send(m.partner, PeerQEMUDied{Session: m.session, Generation: m.owner.Record.Generation, Reason: clip(ev.Reason)})
-		m.toStandby("QEMU on this host died: " + ev.Reason)
+		m.toReady("QEMU on this host died: " + ev.Reason)
 	case VMShutdown:
 		m.out.warn("the secondary shut down: " + ev.Reason)
 	case Quit:
@@ -501,7 +501,7 @@ func (st *syncingState) takeOverOrEnd() {
 	switch {
 	case m.owner.Record.Ended:
 		m.toStopped(m.owner.Record.Reason, stopEnd)
-	case m.owner.Record.Exists() && m.owner.Record.Standby == m.cfg.Self:
+	case m.owner.Record.Exists() && m.owner.Record.Secondary == m.cfg.Self:
 		// Maintenance holds the takeover back, and only a protected secondary can wait for its end.
 		if m.maint.on {
 			reason := m.reason

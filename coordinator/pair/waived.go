@@ -31,7 +31,7 @@ func (m *Machine) waive() {
 // findWaiver returns the session for which this host gives its waiver, or "". A QEMU that has died
 // counts as ended, although a disk that hangs may keep one of its threads alive.
 func (m *Machine) findWaiver() string {
-	hasEnded := (m.state == Standby || m.state == Fenced) && m.qemu.id == 0 && m.qemu.launching == 0
+	hasEnded := (m.state == Ready || m.state == Fenced) && m.qemu.id == 0 && m.qemu.launching == 0
 	if !hasEnded || m.disks.SaveOp != 0 || m.secondary.waived.isNoteKept {
 		return ""
 	}

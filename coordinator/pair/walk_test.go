@@ -70,7 +70,7 @@ func (w *walker) hear(a Send) {
 	case HandOver:
 		if rec := w.recs[""]; msg.Check {
 			w.happens(Received{From: a.To, Msg: Prepared{Session: msg.Session}})
-		} else if rec.Standby == a.To && w.rnd.IntN(3) != 0 {
+		} else if rec.Secondary == a.To && w.rnd.IntN(3) != 0 {
 			w.record(a.To, "")
 			w.happens(Received{From: a.To, Msg: Status{State: Solo, Role: Primary, HasQEMU: true, Generation: rec.Generation + 1}})
 		}
@@ -78,8 +78,8 @@ func (w *walker) hear(a Send) {
 }
 
 // record is written by another host.
-func (w *walker) record(primary, standby string) {
-	w.recs[""] = witness.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Primary: primary, Standby: standby}
+func (w *walker) record(primary, secondary string) {
+	w.recs[""] = witness.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Primary: primary, Secondary: secondary}
 }
 
 // other is what somebody else does: the other hosts, the world, operators.
@@ -90,9 +90,9 @@ func (w *walker) other() {
 	case 0, 1:
 		w.happens(PeerUp{Peer: peer})
 	case 2, 3:
-		w.happens(Received{From: peer, Msg: Status{Boot: uint64(r.IntN(8) / 7), State: Standby, Ready: true, Generation: rec.Generation}})
+		w.happens(Received{From: peer, Msg: Status{Boot: uint64(r.IntN(8) / 7), State: Ready, Ready: true, Generation: rec.Generation}})
 	case 4:
-		if m.State() == Standby && rec.Primary != "a" {
+		if m.State() == Ready && rec.Primary != "a" {
 			w.happens(Received{From: rec.Primary, Msg: Prepare{Session: "s-" + fmt.Sprint(w.out.Len()), Generation: rec.Generation}})
 		}
 	case 5:
@@ -103,8 +103,8 @@ func (w *walker) other() {
 		}
 	case 6:
 		// the secondary takes over
-		if r.IntN(4) == 0 && m.State() == Idle && rec.Standby != "" && rec.Standby != "a" {
-			w.record(rec.Standby, "")
+		if r.IntN(4) == 0 && m.State() == Idle && rec.Secondary != "" && rec.Secondary != "a" {
+			w.record(rec.Secondary, "")
 		}
 	case 7:
 		w.happens(Ask{ID: uint64(1 + r.IntN(9)), Op: Ops[r.IntN(len(Ops))], Target: peer, Role: Role(r.IntN(3)), On: r.IntN(3) == 0})
@@ -158,7 +158,7 @@ func TestRandomWalk(t *testing.T) {
 				}
 				rec := w.recs[""]
 				for _, a := range w.n.todo {
-					if s, ok := a.(Speak); ok && s.Op == m.path.opening && !m.forced && (rec.Primary != "a" || rec.Standby != "") && m.State() == Promoting {
+					if s, ok := a.(Speak); ok && s.Op == m.path.opening && !m.forced && (rec.Primary != "a" || rec.Secondary != "") && m.State() == Promoting {
 						fail("speaks while the record says " + rec.String())
 					}
 				}

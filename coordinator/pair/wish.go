@@ -218,7 +218,7 @@ func (w *wishing) isChosen() bool {
 // outdated.
 func (w *wishing) isChoiceRecorded(x restart.Wish) bool {
 	r := &w.m.owner.Record
-	return w.isOwnChoice(x) && w.isNamed() && r.Standby == "" && !r.Ended
+	return w.isOwnChoice(x) && w.isNamed() && r.Secondary == "" && !r.Ended
 }
 
 // refuseStart returns why a start for the wish may no longer go ahead, or "". Only the starts for a
@@ -269,7 +269,7 @@ func (w *wishing) advance() {
 	w.Wish = w.dropVoid(w.Wish)
 	// While the VM has not ended, the wish follows the record's generation, so that a takeover or a
 	// new secondary does not make the wish void.
-	if hasCopy := !r.Ended && (w.isNamed() || r.Standby == m.cfg.Self); w.IsOpen() && m.owner.Known && hasCopy {
+	if hasCopy := !r.Ended && (w.isNamed() || r.Secondary == m.cfg.Self); w.IsOpen() && m.owner.Known && hasCopy {
 		w.Generation = max(w.Generation, r.Generation)
 	}
 	if w.isChoiceRecorded(w.Wish) {

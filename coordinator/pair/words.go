@@ -4,7 +4,7 @@ package pair
 // the protocol between hosts keep the older names.
 var words = map[string]string{
 	Solo.String():    "unprotected",
-	Standby.String(): "ready",
+	Ready.String():   "ready",
 	Primary.String(): "primary",
 }
 

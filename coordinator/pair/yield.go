@@ -16,9 +16,9 @@ const yieldAfter = 2
 
 // rival is the other host of the record that a claim replaces. Its zero value allows no yield.
 type rival struct {
-	node       string
-	generation uint64 // of that record
-	wasStandby bool   // that record named the rival as the secondary
+	node         string
+	generation   uint64 // of that record
+	wasSecondary bool   // that record named the rival as the secondary
 }
 
 // findRival returns the host to which a claim that begins now could yield.
@@ -26,15 +26,15 @@ func (st *claimingState) findRival() rival {
 	m := st.m
 	r := m.owner.Record
 	switch {
-	case r.Standby == "" || st.planned || st.against != 0 || m.forced || m.disks.Forced || m.cfg.Identity.IsAlone():
+	case r.Secondary == "" || st.planned || st.against != 0 || m.forced || m.disks.Forced || m.cfg.Identity.IsAlone():
 		// The other host's disks are not known to be as good as those here: the record names no
 		// secondary, the VM was handed over, an operator has forced something, or the disks here
 		// have writes of their own already.
 		return rival{}
-	case r.Standby == m.cfg.Self:
+	case r.Secondary == m.cfg.Self:
 		return rival{node: r.Primary, generation: r.Generation}
 	}
-	return rival{node: r.Standby, generation: r.Generation, wasStandby: true}
+	return rival{node: r.Secondary, generation: r.Generation, wasSecondary: true}
 }
 
 // hasFailedToLaunch reports whether enough launches have failed, the data path is not being opened,
@@ -61,7 +61,7 @@ func (st *promotingState) yield(why string) bool {
 		return false
 	}
 	var heir uint64 // the generation for which the rival's disks were current as a secondary's
-	if to.wasStandby {
+	if to.wasSecondary {
 		heir = to.generation
 	}
 	// The offer goes into the record. It is nil if the rival would not accept it and start the VM.

@@ -109,7 +109,7 @@ func (r *Roster) joinVMs(ctx context.Context) {
 func (r *Roster) mayBeTakenBack(ctx context.Context, d site.Description, record witness.Record) bool {
 	// A VM that was shut down, or has a secondary, has started. A VM from a file has no such
 	// command.
-	if record.Ended || record.Standby != "" || !d.IsWrittenBy(record.Primary, record.Pair) {
+	if record.Ended || record.Secondary != "" || !d.IsWrittenBy(record.Primary, record.Pair) {
 		return false
 	}
 	// Otherwise ask the primary's host. Held has no generation for a VM that has not started there.

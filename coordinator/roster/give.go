@@ -120,7 +120,7 @@ func (r *Roster) listOthers(name string) []*config.Pair {
 // isAbandoned reports whether this host has given a VM's entry to other hosts, and has then failed
 // to add the VM itself. The ownership record must give no other host the right to run the VM.
 func (r *Roster) isAbandoned(d site.Description, record witness.Record, name string) bool {
-	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Primary == r.cfg.Node && record.Standby == ""
+	isNobodys := !record.Exists() || pair.IsDeleted(record) || record.Primary == r.cfg.Node && record.Secondary == ""
 	return isNobodys && r.Driver(name) == nil && d.IsOnlyGiven(r.cfg.Node, name)
 }
 
@@ -134,7 +134,7 @@ func (r *Roster) failsToStart(d site.Description, record witness.Record, name st
 		return false
 	case driver == nil:
 		return !record.Exists()
-	case driver.QEMU() != nil || record.Ended || record.Primary != r.cfg.Node || record.Standby != "":
+	case driver.QEMU() != nil || record.Ended || record.Primary != r.cfg.Node || record.Secondary != "":
 		// The VM runs here, has run and was shut down, or another host may have a copy.
 		return false
 	}

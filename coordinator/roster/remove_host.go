@@ -153,7 +153,7 @@ func judgeDependence(d site.Description, record witness.Record, name, host strin
 	// Older disks and disks in doubt count too, because they may be all that is left of the VM.
 	// Any host may have been a spare of the VM, which matters if the VM's last host is lost.
 	ofPrimary, hasAnswered := holders[record.Primary]
-	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Standby == host || !hasAnswered
+	mayHold := holders[host][name] != 0 || slices.Contains(hosts, host) || record.Secondary == host || !hasAnswered
 	isRunning := ofPrimary[name] != 0
 	switch {
 	case pair.IsDeleted(record): // a deleted VM depends on no host
@@ -162,7 +162,7 @@ func judgeDependence(d site.Description, record witness.Record, name, host strin
 		return api.ConfigConflict, fmt.Sprintf("it has never run, and is to start on host %s: start it or delete it first", host)
 	case !record.Ended && record.Primary == host:
 		return api.ConfigPending, fmt.Sprintf("its primary is on host %s; see colod status %s", host, name)
-	case !record.Ended && record.Standby == host:
+	case !record.Ended && record.Secondary == host:
 		return api.ConfigPending, fmt.Sprintf("its secondary is on host %s; see colod status %s", host, name)
 	case record.Ended && record.Primary == host:
 		// The backups and snapshots of a stopped VM are made on the host where it ran last.

@@ -25,12 +25,12 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 		holders holders
 		want    string // "" if the VM does not depend on a
 	}{
-		"it runs elsewhere":         {witness.Record{Generation: 5, Primary: "b", Standby: "c"}, holders{"b": {"g": 4}}, ""},
+		"it runs elsewhere":         {witness.Record{Generation: 5, Primary: "b", Secondary: "c"}, holders{"b": {"g": 4}}, ""},
 		"b lists no VMs":            {solo, holders{"b": nil}, "last disks"},
 		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
 		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
-		"primary":                   {witness.Record{Generation: 5, Primary: "a", Standby: "b"}, nil, "its primary"},
-		"secondary":                 {witness.Record{Generation: 5, Primary: "b", Standby: "a"}, nil, "its secondary"},
+		"primary":                   {witness.Record{Generation: 5, Primary: "a", Secondary: "b"}, nil, "its primary"},
+		"secondary":                 {witness.Record{Generation: 5, Primary: "b", Secondary: "a"}, nil, "its secondary"},
 		"never run":                 {witness.Record{}, nil, "has never run"},
 		"deleted":                   {witness.Record{Generation: 5, Primary: "a", Ended: true, Reason: "deleted by an operator"}, nil, ""},
 		"ran last there":            {witness.Record{Generation: 5, Primary: "a", Ended: true}, holders{"b": {"g": 5}}, "ran last"},

@@ -139,7 +139,7 @@ func (r *Roster) undoUnserved(ctx context.Context, name, cause string) bool {
 func (r *Roster) isVMOff(ctx context.Context, name string) bool {
 	record, err := r.readRecord(ctx, name)
 	d := r.Driver(name)
-	return err == nil && d != nil && d.QEMU() == nil && (!record.Exists() || record.Ended || record.Primary == r.cfg.Node && record.Standby == "")
+	return err == nil && d != nil && d.QEMU() == nil && (!record.Exists() || record.Ended || record.Primary == r.cfg.Node && record.Secondary == "")
 }
 
 // awaitDriver waits briefly until a VM's new drivers have read the ownership record, and have

@@ -51,7 +51,7 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 // Pending settings change the machine, which both copies must share.
 func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 	for record, off := range map[witness.Record]bool{
-		{Primary: "a"}: true, {Primary: "b", Ended: true}: true, {Primary: "a", Standby: "b"}: false, {Primary: "b"}: false,
+		{Primary: "a"}: true, {Primary: "b", Ended: true}: true, {Primary: "a", Secondary: "b"}: false, {Primary: "b"}: false,
 	} {
 		record.Pair, record.Generation = "g", 1
 		r := newRoster(t, record)

@@ -81,9 +81,9 @@ func (s *Server) findHostFor(r *http.Request, op pair.Op) string {
 	switch {
 	case !isElsewhere:
 		return ""
-	case op == pair.OpFailover && record.Standby != "" && !s.peers.Connected(record.Primary):
+	case op == pair.OpFailover && record.Secondary != "" && !s.peers.Connected(record.Primary):
 		// In maintenance, the secondary does not take over until it gets this request.
-		return record.Standby
+		return record.Secondary
 	case op == pair.OpCheckpoint, op == pair.OpFailover:
 		return record.Primary
 	}
@@ -98,7 +98,7 @@ func (s *Server) findRecordOfOthers(r *http.Request) (witness.Record, bool) {
 		return witness.Record{}, false
 	}
 	record := d.LastRecord()
-	runsElsewhere := record.Exists() && !record.Ended && record.Standby != s.cfg.Node && record.Primary != s.cfg.Node
+	runsElsewhere := record.Exists() && !record.Ended && record.Secondary != s.cfg.Node && record.Primary != s.cfg.Node
 	return record, runsElsewhere
 }
 

@@ -79,7 +79,7 @@ func (n *node) swap(a pair.Swap) {
 	// A secondary that the record names may take over, and this host must remember that across a
 	// restart. So the swap waits until the host's notes are saved, as in the driver. n.naming
 	// stands for that note, and n.image.noting is when the last note will be on the disk.
-	if a.Next.Standby != "" {
+	if a.Next.Secondary != "" {
 		n.naming = n.m.Record()
 		n.arbLane.do(func(done func()) { n.colod(max(n.image.noting-w.now, 0)+us, done) })
 	}
@@ -106,7 +106,7 @@ func (n *node) swap(a pair.Swap) {
 			n.colod(d, func() {
 				done()
 				ev.Arbiter = n.arbiter
-				if w.opt.Mutation == PromoteUnrecorded && ev.Outcome != pair.SwapWon && a.Next.Standby == "" && !a.Next.Ended {
+				if w.opt.Mutation == PromoteUnrecorded && ev.Outcome != pair.SwapWon && a.Next.Secondary == "" && !a.Next.Ended {
 					ev.Outcome, ev.Record = pair.SwapWon, a.Next
 				}
 				n.step(ev)

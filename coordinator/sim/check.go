@@ -81,11 +81,11 @@ func (w *world) tellsNew(b []byte, p *frame.Parsed) bool {
 // and sent its waiver.
 func (w *world) checkAuthority(n *node) {
 	r := n.record()
-	s := w.byName(r.Standby)
+	s := w.byName(r.Secondary)
 	waived := s != nil && s.waived && (s.qemu == nil || !s.qemu.alive)
 	// A record that says that the VM has ended allows output only if the VM was released to run on
 	// n without colod.
-	if r.Primary != n.name || r.Standby != "" && !waived || r.Ended && !w.letsGo(n) {
+	if r.Primary != n.name || r.Secondary != "" && !waived || r.Ended && !w.letsGo(n) {
 		if w.forced || w.past.doubtful {
 			return // an operator has taken that risk
 		}
@@ -121,13 +121,13 @@ func (w *world) checkAlone() {
 	}
 }
 
-// standby returns the host whose secondary may take over from n, or nil.
-func (w *world) standby(n *node) *node {
+// secondary returns the host whose secondary may take over from n, or nil.
+func (w *world) secondary(n *node) *node {
 	r := &w.arb.rec
-	if r.Primary != n.name || r.Standby == "" {
+	if r.Primary != n.name || r.Secondary == "" {
 		return nil
 	}
-	s := w.byName(r.Standby)
+	s := w.byName(r.Secondary)
 	// The secondary needs a living QEMU with a guest, and must not have left COLO.
 	if s == nil || s.qemu == nil || !s.qemu.alive || !s.qemu.loaded || s.qemu.peer == nil && s.qemu.broken {
 		return nil
@@ -180,7 +180,7 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 		}
 		f.fin = at
 	}
-	s := w.standby(n)
+	s := w.secondary(n)
 	if s == nil || alone {
 		return
 	}

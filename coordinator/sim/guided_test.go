@@ -393,7 +393,7 @@ func TestBothHostsEnd(t *testing.T) {
 // not protect it together. Once both use the same witness, they do protect it.
 func TestTwoArbiters(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
-	records := []witness.Record{{}, {Primary: "b"}, {Primary: "a"}, {Primary: "a", Standby: "b"}, {Primary: "b", Standby: "a"}}
+	records := []witness.Record{{}, {Primary: "b"}, {Primary: "a"}, {Primary: "a", Secondary: "b"}, {Primary: "b", Secondary: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
 		// clients would reach two copies
 		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec

@@ -168,10 +168,10 @@ func (n *node) leftBehind(to pair.State) {
 		n.image.over = 0
 	}
 	switch to {
-	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
+	case pair.Ready, pair.Stopped, pair.Fenced, pair.Idle:
 		// There are two exceptions: an idle host that still has the VM's QEMU, and an image that
 		// had all confirmed writes when the VM was shut down.
-		if r := n.m.Record(); r.Exists() && r.Primary != n.name && r.Standby != n.name && !(to == pair.Idle && n.m.HasQEMU()) && !n.identity.HasLastState() {
+		if r := n.m.Record(); r.Exists() && r.Primary != n.name && r.Secondary != n.name && !(to == pair.Idle && n.m.HasQEMU()) && !n.identity.HasLastState() {
 			n.image.behind = true
 		}
 	}
@@ -233,7 +233,7 @@ func (w *world) decide() {
 		return
 	}
 	for _, n := range w.nodes {
-		if !n.up || n.exited || n.m.State() != pair.Standby && n.m.State() != pair.Idle {
+		if !n.up || n.exited || n.m.State() != pair.Ready && n.m.State() != pair.Idle {
 			return // something is under way
 		}
 		if i := &n.image; !i.strange && !i.unfinished && (best == nil || i.newest() > best.image.newest()) {

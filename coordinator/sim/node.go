@@ -398,7 +398,7 @@ func (n *node) step(ev pair.Event) {
 	if _, tick := ev.(pair.Tick); !tick {
 		if r, ok := ev.(pair.Received); ok {
 			// A request for a secondary begins a session on a host that is ready.
-			if p, ok := r.Msg.(pair.Prepare); ok && n.m.State() == pair.Standby {
+			if p, ok := r.Msg.(pair.Prepare); ok && n.m.State() == pair.Ready {
 				n.begin(p.Session, w.byName(r.From))
 			}
 		}

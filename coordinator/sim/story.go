@@ -141,7 +141,7 @@ func (w *world) isProtected() bool {
 		}
 		switch {
 		case n.m.State() != pair.Protected:
-			if n.m.State() != pair.Standby {
+			if n.m.State() != pair.Ready {
 				return false
 			}
 		case n.m.Role() == pair.Primary:

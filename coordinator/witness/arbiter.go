@@ -20,7 +20,7 @@ type Record struct {
 	Pair       string `json:"pair"`       // name of the VM
 	Generation uint64 `json:"generation"` // from 1, grows with every change
 	Primary    string `json:"speaker"`    // the primary: the host whose output may reach clients
-	Standby    string `json:"standby"`    // the secondary: the host that may take over; "" = none
+	Secondary  string `json:"standby"`    // the secondary: the host that may take over; "" = none
 	// the VM was ended on purpose: no host runs it or takes over
 	Ended  bool   `json:"ended"`
 	Reason string `json:"reason"` // why the record was changed last, as a sentence
@@ -34,8 +34,8 @@ func (r Record) String() string {
 		return "no record"
 	}
 	s := fmt.Sprintf("generation %d, primary %s", r.Generation, r.Primary)
-	if r.Standby != "" {
-		s += ", secondary " + r.Standby
+	if r.Secondary != "" {
+		s += ", secondary " + r.Secondary
 	}
 	if r.Ended {
 		s += ", ended"
@@ -52,9 +52,9 @@ func (r Record) Check(pair string) error {
 		return errors.New("record has generation 0")
 	case r.Primary == "":
 		return errors.New("record names no primary")
-	case r.Standby == r.Primary:
+	case r.Secondary == r.Primary:
 		return fmt.Errorf("record names %q as both primary and secondary", r.Primary)
-	case r.Ended && r.Standby != "":
+	case r.Ended && r.Secondary != "":
 		return errors.New("record is ended but names a secondary")
 	}
 	return nil

@@ -22,8 +22,8 @@ func open(t *testing.T) (*File, string) {
 	return f, dir
 }
 
-func rec(g uint64, primary, standby string) Record {
-	return Record{Pair: "p", Generation: g, Primary: primary, Standby: standby, Reason: "test"}
+func rec(g uint64, primary, secondary string) Record {
+	return Record{Pair: "p", Generation: g, Primary: primary, Secondary: secondary, Reason: "test"}
 }
 
 func TestSwap(t *testing.T) {

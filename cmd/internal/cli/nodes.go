@@ -58,7 +58,7 @@ func printNodes(w io.Writer, cl *api.Cluster) {
 		for _, p := range cl.Pairs {
 			if r := p.Record; !r.Ended && r.Primary == n.Name && link != "down" {
 				runs = append(runs, p.Name)
-			} else if !r.Ended && r.Standby == n.Name && link != "down" {
+			} else if !r.Ended && r.Secondary == n.Name && link != "down" {
 				runs = append(runs, p.Name+"(secondary)")
 			}
 		}
@@ -118,7 +118,7 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 		if p.Broken != "" {
 			primary, gen = "?", "?"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), primary, safe(p.Record.Standby), gen, protected, safe(strings.Join(nodes, ", ")))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), primary, safe(p.Record.Secondary), gen, protected, safe(strings.Join(nodes, ", ")))
 	}
 	tw.Flush()
 	for _, p := range cl.Pairs {

@@ -54,7 +54,7 @@ func formatOutcome(op pair.Op, st *api.PairStatus) string {
 	case pair.OpPause: // st.Paused is about this host's QEMU, and a switchover leaves the old primary paused
 		verb = "is paused"
 	}
-	if st.Standby != "" && (st.Protected() || st.State == pair.Standby.String()) {
+	if st.Standby != "" && (st.Protected() || st.State == pair.Ready.String()) {
 		protection = "protected by host " + st.Standby
 	}
 	return fmt.Sprintf("%s %s on host %s, %s", st.Pair, verb, st.Speaker, protection)

@@ -79,7 +79,7 @@ func (c *cli) fetchOwnStatus(ctx context.Context, args []string) (*api.NodeStatu
 	}
 	p := st.Pairs[0]
 	st.Pairs[0] = api.PairStatus{
-		Pair: p.Pair, Node: st.Node, State: pair.Standby.String(), Role: pair.NoRole.String(), Reason: "this host has no copy of the VM", Since: p.Since,
+		Pair: p.Pair, Node: st.Node, State: pair.Ready.String(), Role: pair.NoRole.String(), Reason: "this host has no copy of the VM", Since: p.Since,
 		Generation: p.Generation, Speaker: p.Speaker, Standby: p.Standby, Peers: []api.Peer{}, Identity: p.Identity, Verdict: p.Verdict,
 	}
 	if p.State == pair.Stopped.String() {

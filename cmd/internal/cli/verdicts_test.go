@@ -100,7 +100,7 @@ func (s *simSite) makeOverview(asked string, further ...string) api.Overview {
 	for _, h := range s.hosts {
 		p := &cluster.Pairs[0]
 		if p.Views = append(p.Views, h.view()); h.Generation > p.Record.Generation {
-			p.Record.Generation, p.Record.Primary, p.Record.Standby, p.Record.Ended = h.Generation, cmp.Or(h.Speaker, "a"), h.Standby, h.Speaker == ""
+			p.Record.Generation, p.Record.Primary, p.Record.Secondary, p.Record.Ended = h.Generation, cmp.Or(h.Speaker, "a"), h.Standby, h.Speaker == ""
 		}
 		st := h.status
 		st.Pairs, st.Supervision = []api.PairStatus{*h.PairStatus}, h.sample.Parts

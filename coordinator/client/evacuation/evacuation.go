@@ -238,7 +238,7 @@ func (j *Job) requestUntil(ctx context.Context, name string, patience time.Durat
 // isProtected reports whether a VM is protected, also if its primary and its secondary are both on
 // other hosts.
 func isProtected(p *api.PairStatus) bool {
-	return p.Protected() || p.State == pair.Standby.String() && p.Standby != "" && p.Standby != p.Node
+	return p.Protected() || p.State == pair.Ready.String() && p.Standby != "" && p.Standby != p.Node
 }
 
 // summarize lists in the Result which VMs are off, and which are unprotected.

@@ -83,7 +83,7 @@ func awaitCopiesAt(t *testing.T, answer func(path string) any) error {
 
 // makeStatus returns what host d says about web1, whose primary is on host a.
 func makeStatus(secondary string, generation uint64) api.NodeStatus {
-	return api.NodeStatus{Pairs: []api.PairStatus{{Pair: "web1", Node: "d", State: pair.Standby.String(), Speaker: "a", Standby: secondary, Generation: generation}}}
+	return api.NodeStatus{Pairs: []api.PairStatus{{Pair: "web1", Node: "d", State: pair.Ready.String(), Speaker: "a", Standby: secondary, Generation: generation}}}
 }
 
 func setSnapshotPatience(t *testing.T, patience time.Duration) {

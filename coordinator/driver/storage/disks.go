@@ -199,13 +199,13 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	}
 	// Only in these states may the VM run elsewhere without writing the images here.
 	switch to {
-	case pair.Standby, pair.Stopped, pair.Fenced, pair.Idle:
+	case pair.Ready, pair.Stopped, pair.Fenced, pair.Idle:
 	default:
 		return
 	}
 	// The images here are not outdated if the VM has no ownership record yet, or if that record
 	// names this host as primary or secondary.
-	mayBeCurrent := !rec.Exists() || rec.Primary == k.Node || rec.Standby == k.Node ||
+	mayBeCurrent := !rec.Exists() || rec.Primary == k.Node || rec.Secondary == k.Node ||
 		to == pair.Idle && m.HasQEMU() // the VM may still continue here
 	if mayBeCurrent {
 		return

@@ -82,7 +82,7 @@ func (p *testPair) protect(t *testing.T) (qemu uint64) {
 	t.Helper()
 	m := pair.New(pair.Config{Pair: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})
 	p.machine = m
-	events := []pair.Event{pair.Start{Boot: 1}, pair.PeerUp{Peer: "b"}, pair.Received{From: "b", Msg: pair.Status{Boot: 1, State: pair.Standby, Ready: true}}}
+	events := []pair.Event{pair.Start{Boot: 1}, pair.PeerUp{Peer: "b"}, pair.Received{From: "b", Msg: pair.Status{Boot: 1, State: pair.Ready, Ready: true}}}
 	for ; len(events) > 0 && m.State() != pair.Protected; events = events[1:] {
 		for _, a := range m.Step(events[0]) {
 			switch a := a.(type) {

@@ -208,7 +208,7 @@ func TestListAsksANewSecondary(t *testing.T) {
 	a.Session = func() *Session { return s }
 	r := &Requests{Disks: a}
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Primary, "" }
-	r.Record = func() witness.Record { return witness.Record{Generation: 1, Primary: "a", Standby: "b"} }
+	r.Record = func() witness.Record { return witness.Record{Generation: 1, Primary: "a", Secondary: "b"} }
 	all, err := r.Snapshots()
 	must.OK(t, err)
 	got := ""

@@ -83,7 +83,7 @@ func TestVerifyRefuses(t *testing.T) {
 		role  pair.Role
 		want  string
 	}{
-		{pair.Standby, pair.NoRole, "does not run on host"}, {pair.Protected, pair.Secondary, "does not run on host"},
+		{pair.Ready, pair.NoRole, "does not run on host"}, {pair.Protected, pair.Secondary, "does not run on host"},
 		{pair.Solo, pair.Primary, "while the VM is protected"}, {pair.Syncing, pair.Primary, "while the VM is protected"},
 	} {
 		p := newTestPair()

@@ -109,7 +109,7 @@ func (n *Narrator) Step(now time.Time, m *pair.Machine, ev pair.Event, actions [
 			// A primary that gives up its secondary changes its state only once it has won the swap
 			// of the ownership record, so the cause is noted now.
 			isProtected := m.State() == pair.Protected || m.State() == pair.Checkpointing
-			if isProtected && a.Next.Standby == "" && n.cause == "" {
+			if isProtected && a.Next.Secondary == "" && n.cause == "" {
 				n.cause, n.causeHost = n.findCause(m, ev, pair.Moved{From: m.State()})
 			}
 		case pair.LaunchQEMU:
@@ -168,7 +168,7 @@ func (n *Narrator) observe(now time.Time, m *pair.Machine, ev pair.Event) {
 		}
 		// The lost host ran the VM unprotected, so no secondary can take over. The VM is not
 		// missing if only colod was stopped, here or there.
-		if r := m.Record(); r.Primary == ev.Peer && !r.Ended && r.Standby == "" && !n.quitting && !n.HasLeft(ev.Peer) {
+		if r := m.Record(); r.Primary == ev.Peer && !r.Ended && r.Secondary == "" && !n.quitting && !n.HasLeft(ev.Peer) {
 			n.tell(timeline.Fact{Kind: timeline.Missing, Cause: timeline.HostLost, CauseHost: ev.Peer})
 		}
 	case pair.Swapped:
@@ -251,11 +251,11 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		// exception is a VM that is shut down with its host while the witness is unreachable: its
 		// record still names a secondary that is gone.
 		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Solo || a.From == pair.Claiming)
-		if r := m.Record(); endsWithHost || n.role == pair.Primary && r.Primary == n.Self && r.Standby == "" {
+		if r := m.Record(); endsWithHost || n.role == pair.Primary && r.Primary == n.Self && r.Secondary == "" {
 			n.tell(timeline.Fact{Kind: timeline.Down, Cause: n.findLocalCause(m, ev), CauseHost: n.Self})
 			n.forget()
 		}
-	case pair.Standby, pair.Fenced:
+	case pair.Ready, pair.Fenced:
 		n.forget()
 	}
 }
@@ -290,8 +290,8 @@ func (n *Narrator) beginChange(m *pair.Machine, ev pair.Event, a pair.Moved) {
 	}
 	// A new colod has found its primary's QEMU running, and the ownership record still names a
 	// secondary. That secondary is lost through the restart of colod.
-	if a.From == pair.Idle && n.session == "" && n.from == "" && r.Standby != "" && m.HasQEMU() {
-		n.partner, n.cause, n.causeHost = r.Standby, timeline.DaemonRestarted, n.Self
+	if a.From == pair.Idle && n.session == "" && n.from == "" && r.Secondary != "" && m.HasQEMU() {
+		n.partner, n.cause, n.causeHost = r.Secondary, timeline.DaemonRestarted, n.Self
 	}
 	if n.cause == "" && a.From != pair.Claiming {
 		n.cause, n.causeHost = n.findCause(m, ev, a)

@@ -37,7 +37,7 @@ func (s *site) claim(t *Tracker, w Write) {
 
 func (s *site) protect(primary, secondary *Tracker) {
 	meet(primary, secondary)
-	s.write(primary, Record{Standby: secondary.Self.Name}, Write{HasQEMU: true})
+	s.write(primary, Record{Secondary: secondary.Self.Name}, Write{HasQEMU: true})
 	meet(primary, secondary)
 	secondary.Observe(s.record)
 	secondary.Follow()
@@ -147,7 +147,7 @@ func keepsImage(target, source *Tracker) bool {
 // TestRecordWithoutMark: hosts whose stored data has no history start the VM, and protect it again
 // without keeping an image.
 func TestRecordWithoutMark(t *testing.T) {
-	s := &site{record: Record{Generation: 9, Primary: "a", Standby: "b", Reason: "protected by b"}}
+	s := &site{record: Record{Generation: 9, Primary: "a", Secondary: "b", Reason: "protected by b"}}
 	a, b := s.start("a", "A", History{}), s.start("b", "B", History{})
 	if why := a.ObjectToStart() + b.ObjectToStart(); why != "" {
 		t.Fatal(why)
@@ -163,7 +163,7 @@ func TestRecordWithoutMark(t *testing.T) {
 func TestUnheardSecondarySetsNoFloor(t *testing.T) {
 	s, a, _ := newProtected()
 	a = s.start("a", "A", a.Report().History)
-	s.write(a, Record{Standby: "b"}, Write{HasQEMU: true})
+	s.write(a, Record{Secondary: "b"}, Write{HasQEMU: true})
 	if h := a.Report(); h.Floor != 0 || h.findHolder("b") != (Holder{Machine{"b", "B"}, h.Head()}) || h.Replaced != nil {
 		t.Errorf("the history is %+v", h.History)
 	}
@@ -210,7 +210,7 @@ func FuzzMark(f *testing.F) {
 	f.Add(s.record.Reason, false)
 	f.Add(` #identity{"generation":2,"run":1,"epochs":["","18446744073709551615.x"],"hosts":[{}]}`, true)
 	f.Fuzz(func(t *testing.T, reason string, overrules bool) {
-		s := &site{record: Record{Generation: 2, Primary: "a", Standby: "b", Reason: reason}, runs: 100}
+		s := &site{record: Record{Generation: 2, Primary: "a", Secondary: "b", Reason: reason}, runs: 100}
 		b := s.start("b", "B", History{})
 		_ = b.ObjectToStart() + b.ExplainParted()
 		s.claim(b, Write{Overrules: overrules})
@@ -226,7 +226,7 @@ func TestTakeoverWithoutTheLastReport(t *testing.T) {
 	s, a, b := newProtected()
 	s.claim(a, Write{HasQEMU: true})
 	meet(a, b)
-	s.write(a, Record{Standby: "b"}, Write{HasQEMU: true})
+	s.write(a, Record{Secondary: "b"}, Write{HasQEMU: true})
 	s.claim(b, Write{HasQEMU: true})
 	if why := b.ExplainParted(); why != "" {
 		t.Error(why)

@@ -8,11 +8,11 @@ import (
 // Record has the fields of the ownership record of package witness, so that one converts to the
 // other. It has the VM's name, and the hosts of its primary and its secondary.
 type Record struct {
-	Pair             string
-	Generation       uint64
-	Primary, Standby string
-	Ended            bool
-	Reason           string
+	Pair               string
+	Generation         uint64
+	Primary, Secondary string
+	Ended              bool
+	Reason             string
 }
 
 // STORED FORMAT: a mark is the JSON at the end of an ownership record's reason, after markPrefix.

@@ -145,7 +145,7 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	// Two hosts that share the disks begin a new epoch together, so that a backup from before
 	// cannot pass for their disks. A record with a secondary is written only after the history is
 	// saved, so its mark need not list an older epoch.
-	shares, savesWork := next.Standby != "" && t.open, t.saved == t.history.Head()
+	shares, savesWork := next.Secondary != "" && t.open, t.saved == t.history.Head()
 	if shares {
 		t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))
 	}
@@ -157,17 +157,17 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	}
 	// If the VM ends with unheard writes, the record gets an epoch for them, so that no other host
 	// counts as having the VM's last state.
-	if next.Standby != "" || next.Ended && t.history.Unheard == "" {
+	if next.Secondary != "" || next.Ended && t.history.Unheard == "" {
 		t.open, t.pending = false, ""
 	} else if !t.open && t.pending == "" {
 		t.pending = t.makeEpoch(next.Generation)
 	}
 	t.history.VM = cmp.Or(t.vm.String(), t.history.VM)
 	t.enroll(Holder{t.Self, t.history.Head()})
-	if r := t.peers[next.Standby]; r != nil {
-		t.enroll(Holder{Machine{next.Standby, r.Installation}, t.history.Head()})
-	} else if next.Standby != "" { // without a report, nothing shows that the machine is another one
-		t.history.setHolder(Holder{Machine{next.Standby, t.history.FindInstallation(next.Standby)}, t.history.Head()})
+	if r := t.peers[next.Secondary]; r != nil {
+		t.enroll(Holder{Machine{next.Secondary, r.Installation}, t.history.Head()})
+	} else if next.Secondary != "" { // without a report, nothing shows that the machine is another one
+		t.history.setHolder(Holder{Machine{next.Secondary, t.history.FindInstallation(next.Secondary)}, t.history.Head()})
 	}
 
 	m := &mark{Generation: next.Generation, Run: t.Run, Over: t.over, History: t.history}
@@ -241,7 +241,7 @@ func (t *Tracker) catchUp() {
 	switch {
 	case m == nil || t.open || m.Head() == "" || m.Head() == t.pending || slices.Contains(h.Epochs, m.Head()):
 		return
-	case t.record.Standby == t.Self.Name:
+	case t.record.Secondary == t.Self.Name:
 		if t.Follow(); h.Head() == m.Head() {
 			return
 		}
@@ -260,7 +260,7 @@ func (t *Tracker) catchUp() {
 
 // Follow takes the primary's history, if the newest record names this host as its secondary.
 func (t *Tracker) Follow() {
-	if t.record.Standby != t.Self.Name {
+	if t.record.Secondary != t.Self.Name {
 		return
 	}
 	t.open, t.pending, t.named = false, "", t.record.Generation

@@ -45,7 +45,7 @@ func (t *Tracker) ObjectToStart() string {
 			return fmt.Sprintf("the VM ran on a host named %s since it used the disks here: "+
 				"this machine was set back from a backup, or another one has its name", r.Primary)
 		}
-	case (r.Standby == t.Self.Name || r.Ended) && !t.wasOldSecondary() && !slices.Contains(t.history.Epochs, m.Head()):
+	case (r.Secondary == t.Self.Name || r.Ended) && !t.wasOldSecondary() && !slices.Contains(t.history.Epochs, m.Head()):
 		return "the disks here are older than those of host " + r.Primary
 	}
 	if !t.HasDisks || t.isOff() {
@@ -152,7 +152,7 @@ func (t *Tracker) IsUsurped(r Record) bool {
 func (t *Tracker) NamesAnotherMachine(hasQEMU bool) bool {
 	r, m := &t.record, t.mark
 	switch {
-	case m == nil || m.Run == 0 || m.Run == t.Run || r.Primary != t.Self.Name && r.Standby != t.Self.Name:
+	case m == nil || m.Run == 0 || m.Run == t.Run || r.Primary != t.Self.Name && r.Secondary != t.Self.Name:
 		return false
 	case slices.Contains(m.Replaced, t.Self):
 		return true

@@ -60,7 +60,7 @@ func (g *Gate) awaitClaims(ctx context.Context, host string) error {
 			time.Sleep(claimsPoll)
 		case !isNamed(r, host):
 			vms = vms[1:]
-		case r.Standby == "":
+		case r.Secondary == "":
 			return fmt.Errorf("%w, because host %s may have the only copy of VM %s", ErrSpared, host, vms[0])
 		case time.Now().After(end):
 			return fmt.Errorf("%w, because host %s can still win VM %s", ErrSpared, host, vms[0])
@@ -76,5 +76,5 @@ func isNamed(r witness.Record, host string) bool {
 	if r.Ended { // a VM that colod has released keeps running
 		return r.Primary == host && pair.IsReleased(r)
 	}
-	return r.Primary == host || r.Standby == host
+	return r.Primary == host || r.Secondary == host
 }

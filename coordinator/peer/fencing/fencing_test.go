@@ -29,12 +29,12 @@ func TestWhatSparesAHost(t *testing.T) {
 		isFenced bool
 	}{
 		"a VM that has never run": {isFenced: true},
-		"a VM of other hosts":     {witness.Record{Primary: "a", Standby: "c"}, nil, true},
+		"a VM of other hosts":     {witness.Record{Primary: "a", Secondary: "c"}, nil, true},
 		"a stopped VM":            {witness.Record{Primary: "b", Ended: true}, nil, true},
 		"an unprotected VM":       {last: witness.Record{Primary: "b"}},
 		"a released VM":           {last: witness.Record{Primary: "b", Ended: true, Reason: pair.ReleasedOn("b")}},
-		"an unclaimed primary":    {last: witness.Record{Primary: "b", Standby: "a"}},
-		"an unclaimed secondary":  {last: witness.Record{Primary: "c", Standby: "b"}},
+		"an unclaimed primary":    {last: witness.Record{Primary: "b", Secondary: "a"}},
+		"an unclaimed secondary":  {last: witness.Record{Primary: "c", Secondary: "b"}},
 		"no witness":              {err: errors.New("no answer")},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestOnlyTheWinnerOfAllFences(t *testing.T) {
 					if winner, isWon := winners.Load(vm); isWon {
 						return witness.Record{Primary: winner.(string)}, nil
 					}
-					return witness.Record{Primary: "a", Standby: "b"}, nil
+					return witness.Record{Primary: "a", Secondary: "b"}, nil
 				})
 				for _, vm := range vms {
 					delay := time.Duration(random.Int64N(int64(2 * time.Second)))

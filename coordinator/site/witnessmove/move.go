@@ -126,7 +126,7 @@ func askAll(ctx context.Context, site Site, self string) (*survey, error) {
 		queue = append(queue, r.Peers...)
 		for _, record := range r.Records {
 			if !record.Ended { // a VM that ended long ago may name a host that is gone
-				queue = append(queue, record.Primary, record.Standby)
+				queue = append(queue, record.Primary, record.Secondary)
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func (s *survey) mergeRecords(force bool) ([]witness.Record, error) {
 			differs := r.Generation == chosen.Generation && r.String() != chosen.String()
 			// This host runs the VM unprotected by an older record. The chosen record would end
 			// that copy, because it says that the VM is shut down, or does not name this host.
-			wouldEnd := r.Generation < chosen.Generation && slices.Contains(report.Alone, r.Pair) && (chosen.Ended || chosen.Primary != name && chosen.Standby != name)
+			wouldEnd := r.Generation < chosen.Generation && slices.Contains(report.Alone, r.Pair) && (chosen.Ended || chosen.Primary != name && chosen.Secondary != name)
 			if (differs || wouldEnd) && !force {
 				return nil, fmt.Errorf("the hosts disagree about %s: host %s knows %q, and another host %q. Compare colod status on them. "+
 					"To use the second record, and end a VM that it does not name: colod witness accept --force", r.Pair, name, r, chosen)

@@ -109,8 +109,8 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 const longEnough = 30 * time.Second
 
-func record(pair string, generation uint64, primary, standby string) witness.Record {
-	return witness.Record{Pair: pair, Generation: generation, Primary: primary, Standby: standby, Reason: fmt.Sprintf("generation %d", generation)}
+func record(pair string, generation uint64, primary, secondary string) witness.Record {
+	return witness.Record{Pair: pair, Generation: generation, Primary: primary, Secondary: secondary, Reason: fmt.Sprintf("generation %d", generation)}
 }
 
 // won makes a swap that has to be won.

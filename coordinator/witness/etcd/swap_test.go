@@ -75,7 +75,7 @@ func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 		"name with a slash":    {witness.Record{}, record("p/q", 1, "a", "")},
 		"no name":              {witness.Record{}, record("", 1, "a", "")},
 		"more than a record":   {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Reason: strings.Repeat("x", maxRecord)}},
-		"ended with a standby": {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Standby: "b", Ended: true}},
+		"ended with a standby": {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Secondary: "b", Ended: true}},
 	} {
 		_, err := a.Swap(within(t, longEnough), tc.prev, tc.next)
 		if err == nil || errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
@@ -103,7 +103,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	a, ctx := c.open(t), within(t, longEnough)
 	const value = `{"format":"colod-record-1","record":{"pair":"p","generation":7,"speaker":"a","standby":"b","ended":false,"reason":"",` +
 		`"added":[%d]},"writer":"w","more":{}}`
-	prev, next := witness.Record{Pair: "p", Generation: 7, Primary: "a", Standby: "b"}, witness.Record{Pair: "p", Generation: 8, Primary: "b"}
+	prev, next := witness.Record{Pair: "p", Generation: 7, Primary: "a", Secondary: "b"}, witness.Record{Pair: "p", Generation: 8, Primary: "b"}
 	c.put(t, a, a.recordKey("p"), fmt.Sprintf(value, 1))
 	if got, err := a.Get(ctx, "p"); err != nil || got != prev {
 		t.Fatalf("read %v: %v", got, err)

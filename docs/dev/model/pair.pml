@@ -302,7 +302,7 @@ proctype node(byte i)
 			:: !MINE(i) && vm[i] != NOVM && (kStb[i] != i || (up[i] && vm[j] != NOVM)) -> go = TOFENCED
 			fi
 
-		/* Standby. */
+		/* Ready. */
 		:: st[i] == STANDBY && (kGen[i] != recGen || MINE(i)) -> look(i); if :: MINE(i) -> go = TOIDLE :: else fi
 
 		/* Solo: protect again. */

@@ -28,7 +28,7 @@
 mtype = {
 	off,      /* colod does not run, and nothing of a guest here is heard */
 	unled,    /* colod does not run; the kernel lets out what the guest says alone */
-	idle,     /* Idle, Standby: no VM, or one that is being ended */
+	idle,     /* Idle, Ready: no VM, or one that is being ended */
 	alone,    /* Solo */
 	ahead,    /* Solo, by the word of a secondary that has ended its copy: the record may still name that one too */
 	copying,  /* Syncing as speaker, up to the arming checkpoint; the guest is still heard alone */
@@ -160,7 +160,7 @@ inline step(i, j, k) {
 		assert(fit[i]);
 		fit[k] = false; saved[k] = false
 
-	/* A synchronisation with a node that has nothing: toSyncing, standbyState.answerOffer. */
+	/* A synchronisation with a node that has nothing: toSyncing, readyState.answerOffer. */
 #ifdef BAD_AHEAD
 	:: (st[i] == alone || st[i] == ahead) && vm[i] && st[j] == idle && !vm[j] ->
 #else
@@ -270,7 +270,7 @@ inline step(i, j, k) {
 
 	/* The record names a node that has nothing: it waits for the other one, or starts the guest anew. */
 	:: st[i] == idle && sp == i && DISK(i) -> look(i); claim(i)
-	/* The hosts lost power, and the secondary's is back first, or the other one has a new disk: standbyState.watchPrimary. */
+	/* The hosts lost power, and the secondary's is back first, or the other one has a new disk: readyState.watchPrimary. */
 	:: st[i] == idle && sb == i && heir[i] && DISK(i) -> look(i); claim(i)
 
 	/* A colod starts: by the record, and by what runs there. All that a former one wrote may be late. */
@@ -297,7 +297,7 @@ inline step(i, j, k) {
 		if
 		:: st[i] == alone || st[i] == copying -> forget(i); st[i] = alone; launch(i)	/* handleLostQEMU */
 		:: st[i] == ahead -> launch(i)
-		:: HELD(i) || TAKER(i) -> fence(i)	/* handOver; toStandby */
+		:: HELD(i) || TAKER(i) -> fence(i)	/* handOver; toReady */
 		:: st[i] == claiming || st[i] == idle -> end(i)
 		:: st[i] == off || st[i] == unled -> end(i); st[i] = off
 		fi

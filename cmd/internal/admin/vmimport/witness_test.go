@@ -31,7 +31,7 @@ func TestWitnessConfirmsNewest(t *testing.T) {
 		record witness.Record
 		want   string
 	}{
-		{witness.Record{Primary: "b", Standby: "a"}, "names host b"},
+		{witness.Record{Primary: "b", Secondary: "a"}, "names host b"},
 		{witness.Record{Primary: "b", Ended: true}, "names host b"},
 		{witness.Record{Primary: "a", Ended: true}, ""},
 	} {

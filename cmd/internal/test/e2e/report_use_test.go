@@ -77,10 +77,10 @@ func (r *reportLab) replay(t *testing.T) {
 func (r *reportLab) page(t *testing.T) {
 	st := r.protected()
 	s := begin(t, r.Lab, nil, client.Load{Kind: client.Echo, Rate: 32 << 10}, client.Load{Kind: client.Counter, Rate: 10})
-	standby := other(st.Speaker)
+	secondary := other(st.Speaker)
 	err := browse(t, r.Lab, servePages(t, r.Lab), browser.Script{
 		Name: "live.mjs",
-		Env:  []string{"COLOD_SPEAKER=" + pageURL(r.Lab, st.Speaker), "COLOD_OTHER=" + pageURL(r.Lab, standby), "COLOD_OTHER_NODE=" + standby, "COLOD_PAIR=" + st.Pair},
+		Env:  []string{"COLOD_SPEAKER=" + pageURL(r.Lab, st.Speaker), "COLOD_OTHER=" + pageURL(r.Lab, secondary), "COLOD_OTHER_NODE=" + secondary, "COLOD_PAIR=" + st.Pair},
 		Answers: browser.Answers{
 			"causes": func(string) (string, error) {
 				var names []string

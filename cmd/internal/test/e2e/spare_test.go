@@ -14,16 +14,16 @@ import (
 
 // awaitRoles waits until the VM is protected with the given roles; "" stands
 // for any host.
-func awaitRoles(t *testing.T, l *lab.Lab, primary, standby string) *lab.Status {
+func awaitRoles(t *testing.T, l *lab.Lab, primary, secondary string) *lab.Status {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		st, err := l.Status(t.Context())
 		// The primary's own status: the other host may have read the record first.
-		if err == nil && st.State == "protected" && st.Node == st.Speaker && (primary == "" || st.Speaker == primary) && (standby == "" || st.Standby == standby) {
+		if err == nil && st.State == "protected" && st.Node == st.Speaker && (primary == "" || st.Speaker == primary) && (secondary == "" || st.Standby == secondary) {
 			return st
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("not protected by %s with the speaker %s: %+v, %v\n%s", standby, primary, st, err, l.Logs(30))
+			t.Fatalf("not protected by %s with the speaker %s: %+v, %v\n%s", secondary, primary, st, err, l.Logs(30))
 		}
 	}
 }

@@ -104,9 +104,9 @@ func TestUpgrade(t *testing.T) {
 		awaitPrimary(t, l, before)
 	}
 	steps := []struct {
-		what             string
-		do               func()
-		primary, standby string
+		what               string
+		do                 func()
+		primary, secondary string
 	}{
 		{"b upgraded", func() { upgrade(lab.NodeB) }, lab.NodeA, lab.NodeB},
 		{"switchover from " + base, func() {
@@ -124,7 +124,7 @@ func TestUpgrade(t *testing.T) {
 		if status(t, l).Generation == before.Generation {
 			awaitPrimary(t, l, before) // a restart is noticed a moment later
 		}
-		st := awaitRoles(t, l, step.primary, step.standby)
+		st := awaitRoles(t, l, step.primary, step.secondary)
 		t.Logf("%s: protected in generation %d; clients received nothing for %.0f ms", step.what, st.Generation, silence(unbroken(t, s, step.what)))
 	}
 	finished(t, s)

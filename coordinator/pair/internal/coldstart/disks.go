@@ -68,7 +68,7 @@ func (d *Disks) Judge() Images {
 	if why := id.ObjectToStart(); why != "" {
 		return Images{Lost: why}
 	}
-	if r := &d.owner.Record; d.Differ && r.Standby == d.self {
+	if r := &d.owner.Record; d.Differ && r.Secondary == d.self {
 		return Images{Lost: "the disks here differ from those of host " + r.Primary}
 	}
 	return d.Files
@@ -82,7 +82,7 @@ func (d *Disks) BeginSave(op, generation uint64) {
 // AreCurrent reports whether this host is the secondary, and its disks hold the VM's last state.
 func (d *Disks) AreCurrent() bool {
 	r := &d.owner.Record
-	return d.Generation != 0 && d.owner.Known && d.Generation == r.Generation && r.Standby == d.self && d.Judge().Lost == ""
+	return d.Generation != 0 && d.owner.Known && d.Generation == r.Generation && r.Secondary == d.self && d.Judge().Lost == ""
 }
 
 // BlockStart reports whether the state of the images prevents a start.
@@ -96,7 +96,7 @@ func (d *Disks) AcceptImages(force bool) bool {
 		return true
 	case d.Judge().Useless:
 		return false
-	case force, d.Judge().Restored && d.owner.Record.Standby == "":
+	case force, d.Judge().Restored && d.owner.Record.Secondary == "":
 		d.Forced = true
 		return true
 	}

@@ -100,7 +100,7 @@ func (t *Tracker) DetectStaleSwap(r witness.Record) bool {
 // generation.
 func (t *Tracker) detectStale(r witness.Record, newest uint64) bool {
 	known := &t.Record
-	differs := r.Primary != known.Primary || r.Standby != known.Standby || r.Ended != known.Ended
+	differs := r.Primary != known.Primary || r.Secondary != known.Secondary || r.Ended != known.Ended
 	t.stale.usurped = t.Identity.IsUsurped(identity.Record(r))
 	t.stale.found = t.stale.usurped || r.Generation < newest || r.Exists() && r.Generation == known.Generation && differs
 	t.stale.record = r
@@ -129,6 +129,6 @@ func (t *Tracker) StaleRecord() witness.Record { return t.stale.record }
 // (identity.Tracker.IsUsurped).
 func (t *Tracker) MayRewrite(newest uint64) bool {
 	// alone is true if neither the record nor an unconfirmed write names a secondary.
-	alone := t.Record.Standby == "" && !t.unconfirmed.namesSecondary
+	alone := t.Record.Secondary == "" && !t.unconfirmed.namesSecondary
 	return t.stale.usurped || t.Record.Primary == t.self && newest <= t.Record.Generation && (alone || !t.stale.record.Exists())
 }

@@ -139,7 +139,7 @@ func (t *Tracker) MayChange() bool { return t.SwapOp != 0 || t.unconfirmed.possi
 // with this host's name (see Stamp). This run must write the record itself first.
 func (t *Tracker) OwnsAlone() bool {
 	r := &t.Record
-	return r.Primary == t.self && r.Standby == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found && !t.Identity.IsOfAnotherRun()
+	return r.Primary == t.self && r.Secondary == "" && !r.Ended && !t.unconfirmed.possible && !t.stale.found && !t.Identity.IsOfAnotherRun()
 }
 
 // MayRunAlone reports whether this host may release the VM's output without a secondary: it owns
@@ -148,14 +148,14 @@ func (t *Tracker) MayRunAlone() bool { return t.OwnsAlone() && (t.SwapOp == 0 ||
 
 // IsClaimable reports whether there is no record, or it names this host in either role.
 func (t *Tracker) IsClaimable() bool {
-	return !t.Record.Exists() || t.Record.Primary == t.self || t.Record.Standby == t.self
+	return !t.Record.Exists() || t.Record.Primary == t.self || t.Record.Secondary == t.self
 }
 
 // HandedOverBy returns the host that handed the VM over to the record's primary, and may not know
 // yet that it runs there. It returns "" if there is none.
 func (t *Tracker) HandedOverBy() string {
 	node := ParseReason(t.Record.Reason).HandedOverBy
-	if t.Record.Standby != "" || t.Record.Ended || node == t.Record.Primary {
+	if t.Record.Secondary != "" || t.Record.Ended || node == t.Record.Primary {
 		return ""
 	}
 	return node
@@ -164,8 +164,8 @@ func (t *Tracker) HandedOverBy() string {
 // OtherCopy returns the host that may hold the VM besides the record's primary: the secondary, or
 // the host that handed the VM over. It returns "" if there is none.
 func (t *Tracker) OtherCopy() string {
-	if t.Record.Standby != "" {
-		return t.Record.Standby
+	if t.Record.Secondary != "" {
+		return t.Record.Secondary
 	}
 	return t.HandedOverBy()
 }

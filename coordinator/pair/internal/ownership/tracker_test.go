@@ -8,7 +8,7 @@ import (
 )
 
 func record(gen uint64, primary, secondary string) witness.Record {
-	return witness.Record{Pair: "g", Generation: gen, Primary: primary, Standby: secondary}
+	return witness.Record{Pair: "g", Generation: gen, Primary: primary, Secondary: secondary}
 }
 
 // newOwner returns the tracker of host a, which has just won generation 5 for itself alone.
@@ -111,7 +111,7 @@ func TestOtherCopy(t *testing.T) {
 	}{
 		{witness.Record{Primary: "a"}, ""},
 		{witness.Record{Primary: "a", Reason: handover}, "b"},
-		{witness.Record{Primary: "a", Standby: "c", Reason: handover}, "c"},
+		{witness.Record{Primary: "a", Secondary: "c", Reason: handover}, "c"},
 		{witness.Record{Primary: "a", Ended: true, Reason: handover}, ""},
 		{witness.Record{Primary: "b", Reason: handover}, ""},
 	} {

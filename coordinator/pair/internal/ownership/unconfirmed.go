@@ -17,7 +17,7 @@ type unconfirmedWrite struct {
 
 // add registers a write of r over generation gen whose outcome is unknown.
 func (u *unconfirmedWrite) add(gen uint64, r witness.Record) {
-	u.possible, u.namesSecondary, u.gen = true, u.namesSecondary || r.Standby != "", gen
+	u.possible, u.namesSecondary, u.gen = true, u.namesSecondary || r.Secondary != "", gen
 }
 
 // observe registers the generation at the witness. won is true if this host's swap wrote it.

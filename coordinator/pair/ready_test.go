@@ -15,16 +15,16 @@ func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
 		meanwhile Event
 		want      State
 	}{
-		{"the primary gives up", Received{From: "b", Msg: Abort{Session: "s-1"}}, Standby},
-		{"its status has no session", Received{From: "b", Msg: Status{Boot: 1, State: Solo, Role: Primary, Generation: 3}}, Standby},
-		{"it is lost", PeerDown{Peer: "b"}, Standby},
+		{"the primary gives up", Received{From: "b", Msg: Abort{Session: "s-1"}}, Ready},
+		{"its status has no session", Received{From: "b", Msg: Status{Boot: 1, State: Solo, Role: Primary, Generation: 3}}, Ready},
+		{"it is lost", PeerDown{Peer: "b"}, Ready},
 		{"it gives an older session up", Received{From: "b", Msg: Abort{Session: "s-0"}}, Syncing},
 		{"it still waits", Received{From: "b", Msg: Status{Boot: 1, State: Syncing, Role: Primary, Generation: 3, Session: "s-1"}}, Syncing},
 		{"another node is lost", PeerDown{Peer: "c"}, Syncing},
 	} {
 		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}})
 		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Primary: "b"})
-		m.toStandby("the VM runs on host b")
+		m.toReady("the VM runs on host b")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3}})
 		m.Step(c.meanwhile)

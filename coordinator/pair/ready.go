@@ -19,22 +19,22 @@ import "colod/coordinator/pair/internal/coldstart"
 //     says that the other host does not answer, and may have the VM.
 //   - In Fenced, this host blocks the output of its own QEMU, and ends that QEMU.
 
-// standbyState handles Standby, in which this host has no copy of the VM and is ready to run a
+// readyState handles Ready, in which this host has no copy of the VM and is ready to run a
 // secondary. It also handles a primary's requests for a secondary in any state.
-type standbyState struct {
+type readyState struct {
 	m      *Machine
 	offer  offer
 	runsOn string // the primary that the state's reason names
 }
 
-// toStandby enters Standby: no QEMU runs here, output is blocked, and the host waits for the
+// toReady enters Ready: no QEMU runs here, output is blocked, and the host waits for the
 // primary to ask for a secondary.
-func (m *Machine) toStandby(reason string) {
+func (m *Machine) toReady(reason string) {
 	// If a secondary ends here, this host promises not to take over for its session (waived.go).
 	m.waive()
 	m.cutSession()
-	m.become(Standby, NoRole, reason)
-	m.standby.runsOn = m.owner.Record.Primary
+	m.become(Ready, NoRole, reason)
+	m.ready.runsOn = m.owner.Record.Primary
 	if !m.path.muted {
 		m.mute()
 	}
@@ -42,7 +42,7 @@ func (m *Machine) toStandby(reason string) {
 }
 
 // handleEvent keeps the output blocked and polls the record.
-func (st *standbyState) handleEvent(ev Event) {
+func (st *readyState) handleEvent(ev Event) {
 	m := st.m
 	switch ev := ev.(type) {
 	case Muted:
@@ -68,14 +68,14 @@ func (st *standbyState) handleEvent(ev Event) {
 		}
 		st.followRecord()
 		st.answerOffer()
-		if m.state == Standby && ev.Err == "" {
+		if m.state == Ready && ev.Err == "" {
 			st.watchPrimary()
 		}
 	}
 }
 
-// followRecord leaves Standby if the record requires it.
-func (st *standbyState) followRecord() {
+// followRecord leaves Ready if the record requires it.
+func (st *readyState) followRecord() {
 	m := st.m
 	switch {
 	case !m.owner.Known || m.quit:
@@ -101,10 +101,10 @@ type offer struct {
 
 // receiveOffer handles a request for a secondary. The request waits while this host gets ready, or
 // knows an older record than the sender. The sender repeats it on each new connection.
-func (st *standbyState) receiveOffer(from string, p Prepare) {
+func (st *readyState) receiveOffer(from string, p Prepare) {
 	m := st.m
 	switch {
-	case m.state == Idle || m.state == Standby:
+	case m.state == Idle || m.state == Ready:
 		if st.offer.from != "" && (st.offer.from != from || st.offer.msg.Session != p.Session) {
 			m.peers.refuse(st.offer.from, st.offer.msg.Session, "another request for a secondary came")
 		}
@@ -128,7 +128,7 @@ func (st *standbyState) receiveOffer(from string, p Prepare) {
 
 // dropWithdrawnOffer forgets the waiting request if ev shows that its sender gave the session up or
 // is lost. A sender that still wants a secondary asks again.
-func (st *standbyState) dropWithdrawnOffer(ev Event) {
+func (st *readyState) dropWithdrawnOffer(ev Event) {
 	withdrawn := false
 	switch ev := ev.(type) {
 	case PeerDown:
@@ -147,7 +147,7 @@ func (st *standbyState) dropWithdrawnOffer(ev Event) {
 }
 
 // answerOffer accepts or refuses the waiting request, if that can be decided now.
-func (st *standbyState) answerOffer() {
+func (st *readyState) answerOffer() {
 	m := st.m
 	from, p := st.offer.from, st.offer.msg
 	if from == "" {
@@ -165,7 +165,7 @@ func (st *standbyState) answerOffer() {
 	case m.drain.on:
 		st.offer = offer{}
 		m.peers.refuseAsDrained(from, p.Session)
-	case m.state != Idle && m.state != Standby:
+	case m.state != Idle && m.state != Ready:
 		refuse("host " + m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
 	case m.peers.isStranger(from):
 		refuse(m.peers.explainStranger(from))
@@ -192,12 +192,12 @@ func (st *standbyState) answerOffer() {
 	}
 }
 
-// watchPrimary is called after each successful read of the record in Standby. It handles a
+// watchPrimary is called after each successful read of the record in Ready. It handles a
 // primary's host that does not start the VM, as when only this host returns after a power cut. If
 // the disks here are current, this host claims the VM and boots it. It does so at once if the
 // primary's host reports that it has no usable disks, and after TakeoverWait if that host does not
 // answer. If the disks here may be outdated, the status only asks for an operator.
-func (st *standbyState) watchPrimary() {
+func (st *readyState) watchPrimary() {
 	m := st.m
 	// explainHeldStart says why this host must not start the VM now, such as maintenance. Such a
 	// reason ends the watch, with two exceptions, for which the code below only sets the status.
