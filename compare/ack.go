@@ -135,7 +135,7 @@ func (e *Engine) deferAck(now int64, fl *flow, f *Frame) {
 // repeats them until the secondary has them. They may then be acknowledged to the client as soon as
 // the primary acknowledges them. Calls must come in the order in which the bytes were mirrored.
 func (e *Engine) Logged(now int64, key frame.FlowKey, seq, end frame.Num) {
-	if e.solo || e.buffer {
+	if e.unprotected || e.buffer {
 		// Nothing is compared. The next checkpoint gives the secondary all that the primary has.
 		return
 	}

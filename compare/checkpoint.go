@@ -25,7 +25,7 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 		e.releaseQueued(now, f, WhyCovered)
 	}
 	e.releaseDeferredAcks(now)
-	if !e.solo { // the first checkpoint is part of the initial copy
+	if !e.unprotected { // the first checkpoint is part of the initial copy
 		e.judge.measureCheckpoint(now)
 	}
 	e.lowerTimeout()
@@ -34,7 +34,7 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 	e.resetEpochState()
 	e.dropFlowNumbers()
 	e.npieces = 0
-	e.solo, e.holding, e.resumed, e.buffer = false, false, now, e.next
+	e.unprotected, e.holding, e.resumed, e.buffer = false, false, now, e.next
 	if e.buffer {
 		e.early = nil
 		return // the queued frames wait for the next checkpoint
@@ -52,7 +52,7 @@ func (e *Engine) EndCheckpoint(now, resume int64) {
 func (e *Engine) SetBuffer(on bool) { e.next = on }
 
 // Buffered reports whether the current epoch is buffered.
-func (e *Engine) Buffered() bool { return e.buffer && !e.solo }
+func (e *Engine) Buffered() bool { return e.buffer && !e.unprotected }
 
 // AbortCheckpoint resumes the comparison without a checkpoint, starting with the queued frames. All
 // timeouts restart.
@@ -81,7 +81,7 @@ func (e *Engine) AbortCheckpoint(now int64) {
 func (e *Engine) Solo(now int64) {
 	e.finishAllPostponed(now)
 	e.releaseAllHeld(now, WhySolo)
-	e.solo, e.holding, e.buffer = true, false, false
+	e.unprotected, e.holding, e.buffer = true, false, false
 	e.releaseDeferredAcks(now)
 	e.resetEpochState()
 	e.early = nil

@@ -8,7 +8,7 @@ func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 	if t := &fl.t; t.issKnown && t.iss == p.Seq && !t.answersOtherSYN(p.Flags, p.Ack) {
 		e.learnHeader(fl, f)
 		switch {
-		case e.solo:
+		case e.unprotected:
 			e.releaseUnchecked(now, fl, f, WhySolo)
 		case t.synOK && e.isRecentEnvelope(t, f.link.envelope):
 			e.releaseRepeatedSYN(now, fl, f)
@@ -31,7 +31,7 @@ func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 	if p.Flags&frame.ACK != 0 {
 		t.synHasAck, t.synAck = true, p.Ack
 	}
-	if e.solo {
+	if e.unprotected {
 		t.synOK = true
 		e.releaseUnchecked(now, fl, f, WhySolo)
 		t.v = t.pmax

@@ -18,7 +18,7 @@ func isHousekeeping(k frame.Kind) bool {
 // handlePrimaryDatagram handles a frame of the primary that is not TCP.
 func (e *Engine) handlePrimaryDatagram(now int64, fl *flow, f *Frame) {
 	fl.pSeen = true
-	if e.solo {
+	if e.unprotected {
 		e.rememberHousekeeping(fl, f)
 		e.releaseFrame(now, f, WhySolo)
 		return

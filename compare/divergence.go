@@ -34,7 +34,7 @@ func (e *Engine) reportDivergence(now int64, fl *flow, d Divergence) {
 
 // reportExamined is reportDivergence with the window on which the flow's rules have failed, or nil.
 func (e *Engine) reportExamined(now int64, fl *flow, d Divergence, w *window) {
-	if e.solo {
+	if e.unprotected {
 		return
 	}
 	if fl != nil {

@@ -32,10 +32,10 @@ type Engine struct {
 	// slow <= maxSlow.
 	slow uint
 
-	// solo is set while output is released without comparison.
-	solo bool
+	// unprotected is set while output is released without comparison.
+	unprotected bool
 	// buffer is set in a buffered epoch, in which only a checkpoint releases output. It is never
-	// set together with solo.
+	// set together with unprotected.
 	buffer bool
 	// next is the value that buffer takes when the next checkpoint ends.
 	next bool
@@ -173,7 +173,7 @@ type Stats struct {
 // NewEngine returns an engine that treats the VM as unprotected.
 func NewEngine(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
-	e := &Engine{cfg: cfg, dig: newDigester(cfg.Key), hold: int64(cfg.Hold), solo: true, round: 1, sidOff: 1,
+	e := &Engine{cfg: cfg, dig: newDigester(cfg.Key), hold: int64(cfg.Hold), unprotected: true, round: 1, sidOff: 1,
 		holdMax: int64(cfg.HoldMax), judge: judge{cost: int64(firstCost)},
 		flows: make(map[frame.FlowKey]*flow), recent: newRecent[flow]()}
 	e.owed.of = func(fl *flow) *timer { return &fl.owed }
@@ -188,7 +188,7 @@ func (e *Engine) Out() *Out {
 	for i, fl := range e.dirty {
 		fl.dirty = false
 		e.dirty[i] = nil
-		if !fl.dead && fl.epoch == e.epoch && fl.sid != 0 && !e.solo {
+		if !fl.dead && fl.epoch == e.epoch && fl.sid != 0 && !e.unprotected {
 			e.sendWatermark(fl)
 		}
 	}
@@ -400,7 +400,7 @@ func (e *Engine) Notify(now int64) {
 	e.finishAllPostponed(now)
 	for i, fl := range e.soft {
 		e.soft[i] = nil
-		if fl.soft && !fl.dead && fl.epoch == e.epoch && fl.sid != 0 && !e.solo {
+		if fl.soft && !fl.dead && fl.epoch == e.epoch && fl.sid != 0 && !e.unprotected {
 			e.sendWatermark(fl)
 		}
 		fl.soft = false

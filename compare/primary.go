@@ -12,12 +12,12 @@ func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 	if usesMultipath(f, f.link.envelope) {
 		fl.t.multipath = true
 	}
-	if fl.t.multipath && !e.solo {
+	if fl.t.multipath && !e.unprotected {
 		e.holdForCheckpoint(now, fl, f)
 		return
 	}
 	e.learnHeader(fl, f)
-	if e.solo {
+	if e.unprotected {
 		e.releaseUnchecked(now, fl, f, WhySolo)
 		return
 	}

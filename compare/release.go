@@ -77,7 +77,7 @@ func (e *Engine) releaseSegment(now int64, fl *flow, f *Frame, from, to frame.Nu
 	}
 	if !t.known || to.After(t.rel) {
 		t.rel, fl.asked = to, 0
-		if !fl.soft && !e.solo {
+		if !fl.soft && !e.unprotected {
 			fl.soft = true
 			e.soft = append(e.soft, fl)
 		}

@@ -54,9 +54,9 @@ const (
 	sceneCISS = 70000
 )
 
-func (s *scene) reset(t *testing.T, hold time.Duration, solo, v6, ts bool) {
+func (s *scene) reset(t *testing.T, hold time.Duration, unprotected, v6, ts bool) {
 	cfg := Config{Hold: hold}
-	if solo {
+	if unprotected {
 		s.w = newWorld(t, cfg)
 	} else {
 		s.w = protected(t, cfg)

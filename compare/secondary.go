@@ -4,14 +4,14 @@ import "colod/internal/frame"
 
 // Descriptor takes a descriptor of the secondary's output. The caller may reuse d afterwards.
 func (e *Engine) Descriptor(now int64, d *Descriptor) {
-	if e.solo && !e.holding {
+	if e.unprotected && !e.holding {
 		if int32(d.Epoch-e.epoch) > 0 {
 			e.queueEarlyDescriptor(d)
 		}
 		return
 	}
 	switch {
-	case d.Epoch == e.epoch && !e.solo && !e.buffer:
+	case d.Epoch == e.epoch && !e.unprotected && !e.buffer:
 	case d.Epoch == e.epoch+1 && e.holding:
 		e.queueEarlyDescriptor(d)
 		return

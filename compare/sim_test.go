@@ -449,7 +449,7 @@ func (s *sim) headers(g segment) *frame.Parsed {
 func (s *sim) tick() {
 	s.now += tickLen
 	if s.cfg.killAt != 0 && s.now >= s.cfg.killAt {
-		s.soloTick()
+		s.unprotectedTick()
 		return
 	}
 	s.w.now = max(s.w.now, int64(time.Second)+s.now*1000) // a world begins at 1 s
@@ -515,9 +515,9 @@ func (s *sim) tick() {
 	}
 }
 
-// soloTick is a tick after the loss of the primary: the secondary's output is rewritten into the
+// unprotectedTick is a tick after the loss of the primary: the secondary's output is rewritten into the
 // clients' space, and reaches them.
-func (s *sim) soloTick() {
+func (s *sim) unprotectedTick() {
 	w := s.w
 	if !s.promoted {
 		s.promoted = true

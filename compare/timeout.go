@@ -76,7 +76,7 @@ func (e *Engine) computeSilenceTimeout() int64 { return max(e.hold*silenceFactor
 
 // Deadline returns when Tick must be called next, or 0 if no timer is running.
 func (e *Engine) Deadline() int64 {
-	if e.solo || e.holding || e.buffer {
+	if e.unprotected || e.holding || e.buffer {
 		return 0
 	}
 	d := pickEarlier(e.owed.findDeadline(e.computeAckTimeout()), e.swait.findDeadline(e.computeSilenceTimeout()))

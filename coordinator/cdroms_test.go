@@ -40,13 +40,13 @@ func hasOtherCD(s api.PairStatus) bool {
 func TestReplacedCDIsNotCompared(t *testing.T) {
 	t.Parallel()
 	p, replace := newPairWithSeeds(t, "x", "y")
-	isSolo := func(s api.PairStatus) bool { return s.State == "solo" }
+	isUnprotected := func(s api.PairStatus) bool { return s.State == "solo" }
 	p.start("a")
-	p.await("a", "the VM's start", isSolo)
+	p.await("a", "the VM's start", isUnprotected)
 	replace("a", "y")
 	p.nodes["a"].stop(t)
 	p.start("a")
-	p.await("a", "the adoption", isSolo)
+	p.await("a", "the adoption", isUnprotected)
 	p.start("b")
 	p.await("a", "the refusal", func(s api.PairStatus) bool { return strings.Contains(s.Reason, "other content") })
 	replace("b", "x")

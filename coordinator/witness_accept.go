@@ -112,7 +112,7 @@ func (d *Daemon) reportRecords(a *etcd.Arbiter) (witnessmove.Report, error) {
 	}
 	report.Records = slices.Collect(maps.Values(newest))
 	for _, st := range collectStatuses(d.roster.Drivers(), (*driver.Driver).Status) {
-		if st.State == pair.Solo.String() {
+		if st.State == pair.Unprotected.String() {
 			report.Alone = append(report.Alone, st.Pair)
 		}
 	}

@@ -211,7 +211,7 @@ func TestLearningAllocatesNothing(t *testing.T) {
 func TestAddressOutlastsNewCopy(t *testing.T) {
 	dev := &torrent{t: t, now: int64(time.Hour), frame: containerData(2)}
 	p := OpenDirect(Options{Tap: "tap", Uplink: "up", MAC: testCard, Path: dev, Events: func(Event) {}}, dev)
-	p.Do(func(err error) { must.OK(t, err) }, func(ctx context.Context, p *Proxy) error { return p.Solo(ctx) })
+	p.Do(func(err error) { must.OK(t, err) }, func(ctx context.Context, p *Proxy) error { return p.RunUnprotected(ctx) })
 	guestSends(p.Proxy, containerARP(1, "192.0.2.21"))
 	if p.mode != netfilter.Pass {
 		t.Fatalf("the mode without protection is %v", p.mode)

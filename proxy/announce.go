@@ -33,11 +33,11 @@ func (p *Proxy) Announce() {
 	p.postCall(func() {
 		p.nowMono = p.dev.Monotonic()
 		// A container may have moved to another host while the kernel forwarded the traffic.
-		if p.role == roleSolo && p.mode == netfilter.Pass {
+		if p.role == roleUnprotected && p.mode == netfilter.Pass {
 			p.learnFromBridge(entries)
 		}
 		p.scheduleAnnouncements()
-		if p.role == roleSolo {
+		if p.role == roleUnprotected {
 			p.announceMACs()
 		}
 	})
@@ -48,7 +48,7 @@ func (p *Proxy) scheduleAnnouncements() { p.announceFrom, p.announced = p.nowMon
 
 // repeatAnnouncement sends the next repetition if it is due, and else the ARPs that had to wait.
 func (p *Proxy) repeatAnnouncement() {
-	if p.role != roleSolo || p.announceFrom == 0 {
+	if p.role != roleUnprotected || p.announceFrom == 0 {
 		return
 	}
 	if p.announced == len(announceAgain) {

@@ -125,7 +125,7 @@ func TestAnnouncementsPassARPInspection(t *testing.T) {
 	const start, allowed = int64(3600e9), 15
 	var vms []*Proxy
 	for i := range 30 {
-		p := bareProxy(roleSolo)
+		p := bareProxy(roleUnprotected)
 		p.opt.MAC = net.HardwareAddr{0x52, 0x54, 0, 0, 0, byte(i)}
 		vms = append(vms, p)
 	}

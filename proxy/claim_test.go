@@ -45,7 +45,7 @@ func TestLoserKeepsStill(t *testing.T) {
 		t.Errorf("%d frames leave although another node may speak", n)
 	}
 	before := len(out.frames)
-	must.OK(t, p.GoSolo(context.Background()))
+	must.OK(t, p.BecomeUnprotected(context.Background()))
 	if got := out.frames[before:]; len(got) != 2 || string(got[0]) != string(arp) || string(got[1]) != string(ntp) {
 		t.Errorf("%d frames leave once this node may speak", len(got))
 	}

@@ -117,7 +117,7 @@ func (p *Proxy) closeDetour() {
 		p.log.Error().Err(err).Msg("give the datagrams back to the kernel")
 	}
 	p.releaseDatagrams()
-	if p.role == roleSolo {
+	if p.role == roleUnprotected {
 		p.dev.Settle() // the last ones are still on their way to the socket
 		p.releaseDatagrams()
 	}

@@ -172,7 +172,7 @@ func TestHeldDatagramsFlowAgain(t *testing.T) {
 	for name, end := range map[string]func(*pair) error{
 		"abort":       func(p *pair) error { return p.proxy[0].AbortCheckpoint(p.ctx(), p.epoch+1) },
 		"hold":        func(p *pair) error { return p.proxy[0].BeginCheckpoint(p.ctx(), 0) },
-		"unprotected": func(p *pair) error { return p.proxy[0].GoSolo(p.ctx()) },
+		"unprotected": func(p *pair) error { return p.proxy[0].BecomeUnprotected(p.ctx()) },
 		"close":       func(p *pair) error { return p.proxy[0].Close() },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -113,7 +113,7 @@ func (d *Direct) Turn() { d.runTurn(nil) }
 // Next returns the monotonic time at which Turn is due even if no frame or message arrives. It
 // returns 0 if no turn is due.
 func (d *Direct) Next() int64 {
-	if d.role == roleIdle || d.role == roleMuted || d.role == roleSolo && d.mode == netfilter.Pass {
+	if d.role == roleIdle || d.role == roleMuted || d.role == roleUnprotected && d.mode == netfilter.Pass {
 		return 0
 	}
 	return max(d.findDeadline(), 1)

@@ -13,7 +13,7 @@
 //   - The secondary's output agrees with it.
 //   - A completed checkpoint covers it.
 //   - The ownership record lets this host run the VM unprotected. The caller confirms that by
-//     calling Solo, GoSolo or Promote.
+//     calling RunUnprotected, BecomeUnprotected or Promote.
 //
 // Datagrams that package compare does not compare are the exception.
 //

@@ -104,13 +104,13 @@ func TestDrainEnds(t *testing.T) {
 	}
 	const waiting = torrentLag / 1000
 	p.seqadj.Add(dev.now, compare.Adjusted{SeqOff: 1, Closed: true}) // clients' frames are read as well, until it expires
-	call("solo", 0, func(ctx context.Context, p *Proxy) error { return p.Solo(ctx) })
+	call("solo", 0, func(ctx context.Context, p *Proxy) error { return p.RunUnprotected(ctx) })
 	call("start", waiting, func(ctx context.Context, p *Proxy) error {
 		return p.StartPrimary(ctx, NewDirectLink("b", func([]byte) {}, func() {}), Session{TapFD: -1})
 	})
 	call("begin a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.BeginCheckpoint(ctx, 1) })
 	call("end a checkpoint", waiting, func(ctx context.Context, p *Proxy) error { return p.EndCheckpoint(ctx, 1, time.Unix(0, dev.now)) })
-	call("go solo", waiting, func(ctx context.Context, p *Proxy) error { return p.GoSolo(ctx) })
+	call("go solo", waiting, func(ctx context.Context, p *Proxy) error { return p.BecomeUnprotected(ctx) })
 	dev.now += int64(time.Hour)
 	p.seqadj.Add(dev.now, compare.Adjusted{Key: frame.FlowKey{Proto: 6}, HasTS: true}) // a floor keeps no traffic from the kernel
 	dev.do("give the traffic to the kernel", waiting, p.Turn)

@@ -86,7 +86,7 @@ type Diverged struct {
 type Tolerated struct{ compare.Tolerated }
 
 // LinkLost reports that the connection to the peer has ended. A primary's output then waits until
-// GoSolo or a new StartPrimary.
+// BecomeUnprotected or a new StartPrimary.
 type LinkLost struct{ Err error }
 
 // OutputLost reports that frames of the VM were dropped because the proxy was too slow. A
@@ -145,12 +145,12 @@ var (
 type role uint8
 
 const (
-	roleIdle      role = iota // no role was given yet, and the path is untouched
-	roleMuted                 // output is blocked
-	roleSolo                  // the VM runs unprotected
-	rolePrimary               // output is compared or buffered, then released
-	roleSecondary             // output is described to the peer, and not released
-	roleOrphan                // a former primary that only forwards client frames to the peer
+	roleIdle        role = iota // no role was given yet, and the path is untouched
+	roleMuted                   // output is blocked
+	roleUnprotected             // the VM runs unprotected
+	rolePrimary                 // output is compared or buffered, then released
+	roleSecondary               // output is described to the peer, and not released
+	roleOrphan                  // a former primary that only forwards client frames to the peer
 )
 
 func (r role) String() string {
@@ -269,7 +269,7 @@ type Proxy struct {
 	announceFrom int64
 	// announced counts the repetitions that were sent since. It indexes announceAgain.
 	announced int
-	// kernelAt is, in roleSolo, the earliest time to return the traffic to the kernel.
+	// kernelAt is, in roleUnprotected, the earliest time to return the traffic to the kernel.
 	kernelAt int64
 	// saveAt is when the rewritten connections must be saved again.
 	saveAt int64
@@ -475,7 +475,7 @@ func (p *Proxy) runHousekeeping() {
 	empty := p.expireAdjusted()
 	// A timestamp floor may last for minutes, but a release cannot wait so long. The usual TCP clocks
 	// have passed their floors by kernelAt.
-	if p.role == roleSolo && p.mode != netfilter.Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
+	if p.role == roleUnprotected && p.mode != netfilter.Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
 		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
@@ -497,7 +497,7 @@ const saveEvery = int64(10e9)
 
 // expireAdjusted forgets rewritten connections that have ended, and reports whether none is left.
 func (p *Proxy) expireAdjusted() (empty bool) {
-	if !p.seqadj.RewritesOutput() || p.role != roleSolo && p.role != rolePrimary {
+	if !p.seqadj.RewritesOutput() || p.role != roleUnprotected && p.role != rolePrimary {
 		return p.seqadj.Len() == 0
 	}
 	empty = p.seqadj.Expire(p.nowMono)
@@ -529,7 +529,7 @@ func (p *Proxy) saveAdjusted() {
 }
 
 // RestoreAdjusted loads the rewritten connections that an earlier process saved for this VM. Call
-// it before Solo.
+// it before RunUnprotected.
 func (p *Proxy) RestoreAdjusted(ctx context.Context, saved []byte) error {
 	adjusted, err := seqadj.Load(saved)
 	if err != nil {
@@ -572,7 +572,7 @@ func (p *Proxy) releaseResources() {
 		p.link.close()
 		p.link = nil
 	}
-	if p.role == roleSolo && (p.mode != netfilter.StealBoth || p.seqadj.Expire(p.dev.Monotonic())) {
+	if p.role == roleUnprotected && (p.mode != netfilter.StealBoth || p.seqadj.Expire(p.dev.Monotonic())) {
 		if err := p.returnToKernel(); err != nil {
 			p.log.Error().Err(err).Msg("give the traffic back to the kernel")
 		}

@@ -139,7 +139,7 @@ func (p *Proxy) startSecondary(link *Link, s Session) error {
 		}
 		return err
 	}
-	if p.role == roleSolo || p.role == rolePrimary {
+	if p.role == roleUnprotected || p.role == rolePrimary {
 		return fail(newRoleError("start as secondary", p.role))
 	}
 	if err := p.setMode(netfilter.Mute); err != nil {
@@ -545,7 +545,7 @@ func (p *Proxy) promoteSecondary() error {
 		p.seqadj.Add(p.nowMono, f)
 	}
 	// Open the input path before the first frame leaves, because a client may respond at once.
-	if err := p.configureSoloPath(); err != nil {
+	if err := p.configureUnprotectedPath(); err != nil {
 		return err
 	}
 	p.announceAddresses()
@@ -561,7 +561,7 @@ func (p *Proxy) promoteSecondary() error {
 	out.Reset()
 	s.close(p)
 	p.dropRoles()
-	p.role = roleSolo
+	p.role = roleUnprotected
 	p.upTX.flush(p)
 	p.saveAdjusted()
 	return nil

@@ -149,7 +149,7 @@ func (p *pair) must(err error) {
 func (p *pair) protect(a, b int) {
 	p.t.Helper()
 	ctx := p.ctx()
-	p.must(p.proxy[a].Solo(ctx))
+	p.must(p.proxy[a].RunUnprotected(ctx))
 	la, lb := p.links()
 	var key [16]byte
 	rand.Read(key[:])
@@ -475,7 +475,7 @@ func TestInvariant7RewrittenConnections(t *testing.T) {
 			p.open(1)
 			p.must(p.proxy[1].Mute(p.ctx()))
 			p.must(p.proxy[1].RestoreAdjusted(p.ctx(), *saved))
-			p.must(p.proxy[1].Solo(p.ctx()))
+			p.must(p.proxy[1].RunUnprotected(p.ctx()))
 			var got [1]byte
 			if _, err := io.ReadFull(c, got[:]); err != nil || got[0] != 3 {
 				t.Fatalf("what was said meanwhile: %v %v", got, err)
@@ -526,7 +526,7 @@ func TestAnnouncedAgain(t *testing.T) {
 	p.must(p.proxy[1].Promote(p.ctx()))
 	must.Come(t, "three announcements", func() bool { return heard() >= before+3 })
 	say.Close()
-	p.must(p.proxy[1].Solo(p.ctx()))
+	p.must(p.proxy[1].RunUnprotected(p.ctx()))
 	before = heard()
 	p.proxy[1].Announce()
 	must.Come(t, "three more", func() bool { return heard() >= before+3 })
@@ -627,7 +627,7 @@ func TestInvariant1Mute(t *testing.T) {
 			t.Errorf("input was acknowledged that only the primary has: %d bytes unacknowledged, %v", n, err)
 		}
 	}))
-	p.must(p.proxy[0].GoSolo(p.ctx()))
+	p.must(p.proxy[0].BecomeUnprotected(p.ctx()))
 	c.SetReadDeadline(time.Now().Add(30 * time.Second))
 	if _, err := io.ReadFull(c, b[:]); err != nil || b[0] != 'y' {
 		t.Fatalf("after the record was won: %q, %v", b, err)
@@ -715,7 +715,7 @@ func TestCloseAlone(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)
 	p.protect(0, 1)
-	p.must(p.proxy[0].GoSolo(p.ctx()))
+	p.must(p.proxy[0].BecomeUnprotected(p.ctx()))
 	p.proxy[0].Close()
 	c := p.dial(guestIP, 7)
 	c.Write([]byte("x"))
@@ -759,7 +759,7 @@ func TestDivergence(t *testing.T) {
 func TestCarrierChange(t *testing.T) {
 	p := newPair(t)
 	p.serve(80, download)
-	p.must(p.proxy[0].Solo(p.ctx()))
+	p.must(p.proxy[0].RunUnprotected(p.ctx()))
 	c := p.dial(guestIP, 80)
 	const total = 40 << 20
 	var req [8]byte
@@ -778,7 +778,7 @@ func TestCarrierChange(t *testing.T) {
 				t.Fatalf("mode %s as primary", m)
 			}
 		} else {
-			p.must(p.proxy[0].GoSolo(p.ctx()))
+			p.must(p.proxy[0].BecomeUnprotected(p.ctx()))
 			must.Come(t, "the kernel's carrying", func() bool { return p.proxy[0].Stats().Mode == "pass" })
 		}
 	}

@@ -49,7 +49,7 @@ func TestSecondarySendsNothing(t *testing.T) {
 // The kernel forwards an unprotected VM's frames without the proxy.
 func TestMuteClosesTheKernelPath(t *testing.T) {
 	p := newPair(t)
-	p.must(p.proxy[0].Solo(p.ctx()))
+	p.must(p.proxy[0].RunUnprotected(p.ctx()))
 	must.Come(t, "the open path", func() bool { return p.path[0].Mode() == netfilter.Pass })
 	p.must(p.proxy[0].Mute(p.ctx()))
 	if mode := p.path[0].Mode(); mode != netfilter.Mute {

@@ -179,8 +179,10 @@ func (n *Node) Dial(addr string, _ *None) error {
 	return err
 }
 
-func (n *Node) Solo(None, *None) error   { return n.px.Solo(context.Background()) }
-func (n *Node) GoSolo(None, *None) error { return n.px.GoSolo(context.Background()) }
+func (n *Node) RunUnprotected(None, *None) error { return n.px.RunUnprotected(context.Background()) }
+func (n *Node) BecomeUnprotected(None, *None) error {
+	return n.px.BecomeUnprotected(context.Background())
+}
 
 func (n *Node) StartSecondary(s Session, _ *None) error {
 	return n.px.StartSecondary(context.Background(), n.link, proxy.Session{Key: s.Key, TapFD: -1})

@@ -176,9 +176,9 @@ func (p *Pair) Enter(m Mode) {
 	defer cancel()
 	a, b := p.node[0], p.node[1]
 	if p.soloed && p.mode != Kernel {
-		a.must(ctx, "GoSolo", None{}, nil)
+		a.must(ctx, "BecomeUnprotected", None{}, nil)
 	} else if !p.soloed {
-		a.must(ctx, "Solo", None{}, nil)
+		a.must(ctx, "RunUnprotected", None{}, nil)
 		p.soloed = true
 	}
 	p.mode = Kernel

@@ -25,23 +25,23 @@ const (
 
 // Kinds of event. Their values are part of the format.
 const (
-	evPrimary    byte = 1  // now, ktime, index, frame
-	evInput      byte = 2  // now, frame
-	evFlowDef    byte = 3  // id, key
-	evDescriptor byte = 4  // now, descriptor
-	evRaw        byte = 5  // now, id, flow, seq, data
-	evReceived   byte = 6  // now, n
-	evTick       byte = 7  // now
-	evBudget     byte = 8  // duration
-	evBegin      byte = 9  // now
-	evEnd        byte = 10 // now, resume
-	evAbort      byte = 11 // now
-	evSolo       byte = 12 // now
-	evOut        byte = 13 // outcome
-	evLogged     byte = 14 // now, key, seq, end
-	evNotify     byte = 15 // now
-	evBuffer     byte = 16 // on
-	evFinish     byte = 17 // whole, number of events
+	evPrimary     byte = 1  // now, ktime, index, frame
+	evInput       byte = 2  // now, frame
+	evFlowDef     byte = 3  // id, key
+	evDescriptor  byte = 4  // now, descriptor
+	evRaw         byte = 5  // now, id, flow, seq, data
+	evReceived    byte = 6  // now, n
+	evTick        byte = 7  // now
+	evBudget      byte = 8  // duration
+	evBegin       byte = 9  // now
+	evEnd         byte = 10 // now, resume
+	evAbort       byte = 11 // now
+	evUnprotected byte = 12 // now
+	evOut         byte = 13 // outcome
+	evLogged      byte = 14 // now, key, seq, end
+	evNotify      byte = 15 // now
+	evBuffer      byte = 16 // on
+	evFinish      byte = 17 // whole, number of events
 )
 
 // Header says what a recording is of.

@@ -280,7 +280,7 @@ func skip(rd *reader, kind byte, d *compare.Descriptor) {
 		rd.uint()
 	case evBuffer:
 		rd.byte()
-	case evTick, evBudget, evBegin, evAbort, evSolo, evNotify:
+	case evTick, evBudget, evBegin, evAbort, evUnprotected, evNotify:
 		rd.int()
 	default:
 		rd.fail()
@@ -364,7 +364,7 @@ func (p *player) event(rd *reader) {
 		p.res.Replayed.Checkpoints++
 	case evAbort:
 		p.e.AbortCheckpoint(p.now(rd))
-	case evSolo:
+	case evUnprotected:
 		p.e.Solo(p.now(rd))
 	case evOut:
 		p.want.read(rd)

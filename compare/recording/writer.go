@@ -180,7 +180,7 @@ func (w *Writer) EndCheckpoint(now, resume int64) {
 func (w *Writer) AbortCheckpoint(now int64) { w.begin(evAbort, now) }
 
 // Solo implements compare.Observer.
-func (w *Writer) Solo(now int64) { w.begin(evSolo, now) }
+func (w *Writer) Solo(now int64) { w.begin(evUnprotected, now) }
 
 // Out implements compare.Observer.
 func (w *Writer) Out(out *compare.Out) {

@@ -101,7 +101,7 @@ func TestLeaveNetLink(t *testing.T) {
 			}
 			s, plat := protect(own), platformtest.NewPlatform(cfg, p.Hosts)
 			path := cards.NewCards(plat, &cfg.Pairs[0], zerolog.Nop(), func(int, proxy.Event) {})
-			if err := errors.Join(path.Open(nil), path.Data().Solo(t.Context())); err != nil {
+			if err := errors.Join(path.Open(nil), path.Data().RunUnprotected(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			d := &Driver{

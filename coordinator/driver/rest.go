@@ -101,7 +101,7 @@ func (d *Driver) checkSettled(alive bool) error {
 		// failure. No launch is under way while QEMU's worker is idle.
 		isBetweenLaunches := m.Cause().IsStartFailure() && d.workers.qemu.doIfIdle(func() {})
 		settled = isBetweenLaunches && !alive && d.QEMU() == nil
-	case pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing:
+	case pair.Unprotected, pair.Syncing, pair.Protected, pair.Checkpointing:
 		// A primary keeps running without its driver. A secondary ends with its driver, so the
 		// other host must be known to run the primary.
 		primary := m.PeerStatus(m.Partner())
@@ -164,11 +164,11 @@ func (d *Driver) close(open bool, before func() error) error {
 		return errors.Join(beforeErr, d.data.Close(), d.cards.Remove())
 	}
 	errs := []error{beforeErr}
-	staysReachable := d.loop.machine.State() == pair.Solo
+	staysReachable := d.loop.machine.State() == pair.Unprotected
 	if staysReachable {
 		ctx, cancel := context.WithTimeout(context.Background(), pathTimeout)
 		defer cancel()
-		errs = append(errs, d.data.Solo(ctx))
+		errs = append(errs, d.data.RunUnprotected(ctx))
 		if n := d.data.Stats().Rewritten; n > 0 && !open {
 			staysReachable = false
 			d.log.Warn().Int("connections", n).Msg("connections that survived a takeover are kept, so the VM is unreachable until colod runs again; with colod host stop it would stay reachable, and only these connections would pause")

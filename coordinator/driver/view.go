@@ -251,7 +251,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 	st.Size, st.Crashes = d.sizes.Compare(), d.Crashes.Kept()
 	st.Clock, st.Fallbacks = d.clock.Status(), d.fallbacks.List()
 	st.Memory, st.Queue = d.memory.Status(), d.place.describe()
-	if st.Queue != nil && v.state == pair.Solo && v.cause != pair.CauseMustKeepImage {
+	if st.Queue != nil && v.state == pair.Unprotected && v.cause != pair.CauseMustKeepImage {
 		st.Reason = "its copy waits for those of other VMs"
 	}
 	d.disks.NoteBackup(d.backups.Outcome())

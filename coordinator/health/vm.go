@@ -83,7 +83,7 @@ func newVM(reports []api.OverviewGuest, hosts []api.OverviewHost) *vm {
 
 // isServing reports whether clients get answers from a primary in this state.
 func isServing(state string) bool {
-	return slices.Contains([]string{pair.Solo.String(), pair.Syncing.String(), pair.Protected.String(), pair.Checkpointing.String()}, state)
+	return slices.Contains([]string{pair.Unprotected.String(), pair.Syncing.String(), pair.Protected.String(), pair.Checkpointing.String()}, state)
 }
 
 func (m *vm) findHost(name string) *api.OverviewHost {
@@ -130,12 +130,12 @@ func (m *vm) listStates() []verdict.Issue {
 	// If the previous copy was refused, a person has to decide, so the VM counts as unprotected. If
 	// the copy only waits in the queue, nothing needs a repair, so the VM counts as copying.
 	case state == pair.Syncing.String() && isRefused:
-		state = pair.Solo.String()
-	case state == pair.Solo.String() && m.lead.Status.Queue != nil && !isRefused:
+		state = pair.Unprotected.String()
+	case state == pair.Unprotected.String() && m.lead.Status.Queue != nil && !isRefused:
 		state = pair.Syncing.String()
 	}
 	switch state {
-	case pair.Solo.String():
+	case pair.Unprotected.String():
 		all = append(all, m.judgeUnprotected(reason))
 	case pair.Syncing.String():
 		all = append(all, m.newState(verdict.Copying, verdict.Warning, "It runs on host {primary}, and is not protected until its copy to another host is complete", "",

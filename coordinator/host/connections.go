@@ -118,9 +118,9 @@ func (d hostDataPath) Close() error {
 	return err
 }
 
-// Solo lets the data path serve an unprotected VM. First it restores the connections that an
+// RunUnprotected lets the data path serve an unprotected VM. First it restores the connections that an
 // earlier colod has saved.
-func (d hostDataPath) Solo(ctx context.Context) error {
+func (d hostDataPath) RunUnprotected(ctx context.Context) error {
 	saved, err := d.conns.load()
 	if err == nil && saved != nil {
 		err = d.RestoreAdjusted(ctx, saved)
@@ -132,5 +132,5 @@ func (d hostDataPath) Solo(ctx context.Context) error {
 	case saved != nil:
 		d.conns.log.Info().Msg("connections that survived a takeover continue")
 	}
-	return d.Proxy.Solo(ctx)
+	return d.Proxy.RunUnprotected(ctx)
 }

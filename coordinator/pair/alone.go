@@ -5,5 +5,5 @@ package pair
 // also holds while the VM is being copied.
 func (m *Machine) IsOnlyCopy() bool {
 	isBeforeCheckpoint := m.state == Syncing && m.syncing.step != syncArming && m.syncing.step != syncRecording
-	return m.role == Primary && (m.state == Solo || isBeforeCheckpoint)
+	return m.role == Primary && (m.state == Unprotected || isBeforeCheckpoint)
 }

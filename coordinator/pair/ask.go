@@ -50,7 +50,7 @@ func (m *Machine) askProtect(a Ask) string {
 	case m.state == Syncing:
 		m.choice.asked = true
 		m.requests.add(a)
-	case m.state == Solo:
+	case m.state == Unprotected:
 		if why := m.explainCannotProtect(); why != "" {
 			return why
 		}
@@ -175,7 +175,7 @@ func (m *Machine) askStart(a Ask) string {
 			return ""
 		}
 		m.stopped.startOrRefuse(a)
-	case Solo, Syncing, Protected, Checkpointing:
+	case Unprotected, Syncing, Protected, Checkpointing:
 		m.requests.reply(a, "")
 	case Ready:
 		return m.startFromLocalDisks(a)
@@ -202,7 +202,7 @@ func (m *Machine) askAlone(a Ask) string {
 	switch {
 	case m.role != Primary:
 		return m.explainBusy()
-	case m.state == Solo:
+	case m.state == Unprotected:
 		m.requests.reply(a, "")
 	case m.state == Protected || m.state == Checkpointing:
 		m.requests.add(a)
@@ -231,7 +231,7 @@ func (m *Machine) explainBusy() string {
 
 // Describe returns the state and its reason as the end of a refusal.
 func (s State) Describe(reason string) string {
-	if cause, ok := CutNotProtected(reason); ok && s == Solo {
+	if cause, ok := CutNotProtected(reason); ok && s == Unprotected {
 		return "the VM is unprotected, because " + cause
 	}
 	switch s {

@@ -8,7 +8,7 @@ func TestRefusalSaysUnprotectedOnce(t *testing.T) {
 		NotProtected + "no host can run a secondary": "the VM is unprotected, because no host can run a secondary",
 		"host b is lost": "the VM is unprotected: host b is lost",
 	} {
-		if got := Solo.Describe(reason); got != want {
+		if got := Unprotected.Describe(reason); got != want {
 			t.Errorf("%q: got %q, want %q", reason, got, want)
 		}
 	}

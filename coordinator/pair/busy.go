@@ -24,11 +24,11 @@ func (m *Machine) FindWork() (changesRoles, copies bool) {
 // isExpected reports whether the VM is being copied, or will be in a moment without anybody's help.
 func (st *syncingState) isExpected() bool {
 	m := st.m
-	if m.state != Solo {
+	if m.state != Unprotected {
 		return m.state == Syncing
 	}
 	// A host is being chosen, or the VM has not been unprotected for long and few attempts failed.
-	isDue := m.choice.op != 0 || m.choice.failures <= copyExpectedTill && m.clock.now-m.soloAt < copyExpectedFor
+	isDue := m.choice.op != 0 || m.choice.failures <= copyExpectedTill && m.clock.now-m.unprotectedAt < copyExpectedFor
 	// A copy also needs a connected host that is not known to be shutting down or drained.
 	return m.autoProtects() && !m.qemu.paused && isDue &&
 		slices.ContainsFunc(m.peers.order, func(name string) bool {

@@ -149,7 +149,7 @@ func TestFailedStartHasItsCause(t *testing.T) {
 		if s.play("fail a LaunchQEMU no", "start a", "settle"); a.m.Cause() != want {
 			t.Errorf("after a launch with the cause %q, the cause is %q", launch, a.m.Cause())
 		}
-		if s.play("pass 10s"); a.m.State() != Solo || a.m.Cause() != CauseOther {
+		if s.play("pass 10s"); a.m.State() != Unprotected || a.m.Cause() != CauseOther {
 			t.Errorf("after the next launch, a is %v with the cause %q", a.m.State(), a.m.Cause())
 		}
 	}

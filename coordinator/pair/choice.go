@@ -68,7 +68,7 @@ func (m *Machine) retryChoiceLater(why string) {
 // handleReadyHost handles a host that has become ready to run a secondary. If the last attempt has
 // failed, the wait for the next attempt ends, unless protection has failed with this very host.
 func (m *Machine) handleReadyHost(node string) {
-	if m.state == Solo && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, node) {
+	if m.state == Unprotected && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, node) {
 		m.choice.none = false
 		m.clock.clear(timerRetry)
 	}
@@ -82,7 +82,7 @@ const repairTime = 10 * time.Second
 // what kept the secondary from running there. That host's failure is forgotten, so it need not wait
 // for the next attempt.
 func (m *Machine) handleRestartedHost(node string) {
-	if m.state == Solo && m.clock.now-m.soloAt >= repairTime {
+	if m.state == Unprotected && m.clock.now-m.unprotectedAt >= repairTime {
 		m.choice.forgive(node)
 	}
 }

@@ -118,7 +118,7 @@ func (m *Machine) judgeCrash() {
 	case m.state == Syncing && m.syncing.step < syncRecording:
 		m.syncing.abort(c.kind.String()) // a reset would have to wait for the end of the copy
 		return
-	case !protected && m.state != Solo, m.qemu.resetting != 0:
+	case !protected && m.state != Unprotected, m.qemu.resetting != 0:
 		m.clock.set(timerCrash, haltWait) // a checkpoint, or a change of roles, is over soon
 		return
 	case m.maint.on:

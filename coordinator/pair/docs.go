@@ -20,7 +20,7 @@ var meanings = []struct {
 	{Checkpointing, "the VM is protected, and a checkpoint is being taken"},
 	{Claiming, "the other copy or its host is lost, and this host asks the witness whether it may continue unprotected"},
 	{Promoting, "this host may run the VM unprotected, and is preparing QEMU and the network for that"},
-	{Solo, "the VM runs here and is not protected"},
+	{Unprotected, "the VM runs here and is not protected"},
 	{Stopped, "the VM was shut down on purpose, or cannot be kept running. No host runs it"},
 	{Fenced, "the other host is the primary although QEMU runs here. This QEMU is being ended"},
 	{Switching, "a switchover is under way. The VM is paused until the other host has taken over"},

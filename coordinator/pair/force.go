@@ -27,7 +27,7 @@ import "colod/coordinator/witness"
 // record. It returns why the request is refused, or "".
 func (m *Machine) askForce(a Ask) string {
 	switch {
-	case m.forced && (m.state == Promoting || m.state == Solo):
+	case m.forced && (m.state == Promoting || m.state == Unprotected):
 		// This host is the primary without the record already.
 		m.requests.add(a)
 		m.answerForce()
@@ -90,14 +90,14 @@ func (m *Machine) askForce(a Ask) string {
 	case (m.state == Idle || m.state == Ready) && m.qemu.id == 0 && m.qemu.ending == 0 && m.qemu.finding == 0:
 		// This host is known to have no QEMU, so the VM has to boot.
 		return m.startFromLocalDisks(a)
-	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
+	case m.role == Primary && (m.state == Unprotected || m.state == Protected || m.state == Checkpointing) && m.owner.SwapOp == 0:
 		// The VM runs here. If the read shows that the witness went back to an older record,
 		// rewriteStaleRecord writes the newest one again.
 		m.requests.add(a)
 		m.owner.RewriteRequested = true
 		m.rereadRecord()
 		return ""
-	case m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing:
+	case m.state == Unprotected || m.state == Protected || m.state == Checkpointing || m.state == Syncing:
 		return "there is nothing to force; " + m.state.Describe(m.reason)
 	}
 	return "this host has no copy that can become the primary; " + m.state.Describe(m.reason)
@@ -139,7 +139,7 @@ func (m *Machine) reconcileForcedRecord(ev Event) {
 		m.forced = false
 		m.clock.clear(timerForce)
 		m.out.warn("the ownership record now names only this host")
-		if m.state == Solo && !m.clock.isSet(timerRetry) {
+		if m.state == Unprotected && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
 		}
 	case m.owner.IsClaimable(), m.claiming.overrulesRecord():
@@ -159,7 +159,7 @@ func (m *Machine) forceAgain() {
 
 // answerForce answers the requests for a forced failover once the VM runs here.
 func (m *Machine) answerForce() {
-	if m.state == Solo {
+	if m.state == Unprotected {
 		m.requests.answer(OpForce, "")
 	}
 }

@@ -28,7 +28,7 @@ type handover struct {
 	until time.Duration // until when a copy of the VM to another host is waited for
 	grace time.Duration // how long the VM may take to shut itself down
 	next  time.Duration // when to try again what was refused
-	// stuck is since when the state has been neither Solo nor Syncing; 0 while it is one of them.
+	// stuck is since when the state has been neither Unprotected nor Syncing; 0 while it is one of them.
 	// In the other states no copy has to be made first, so a long stay means that the other host or
 	// the witness does not respond as it should.
 	stuck  time.Duration
@@ -99,7 +99,7 @@ func (h *handover) takeNextStep() bool {
 	isStuckTooLong := h.stuck != 0 && m.clock.now-h.stuck >= m.cfg.TakeoverWait
 	mayHaveQEMU := m.qemu.id != 0 || m.qemu.ending != 0 || m.qemu.launching != 0 || m.qemu.finding != 0
 	switch m.state {
-	case Syncing, Solo:
+	case Syncing, Unprotected:
 		h.stuck = 0
 	default:
 		if h.stuck == 0 {
@@ -118,7 +118,7 @@ func (h *handover) takeNextStep() bool {
 		if m.role == Primary && isTooLateToCopy && m.syncing.step != syncRecording {
 			m.syncing.abort(hostEnds + ", and there is no time to copy the VM")
 		}
-	case Solo:
+	case Unprotected:
 		if !m.clock.isSet(timerGrace) && (isTooLateToCopy || !h.awaitProtection()) {
 			h.shutDownGuest()
 		}
@@ -191,8 +191,8 @@ func (h *handover) awaitProtection() bool {
 func (h *handover) shutDownGuest() {
 	m := h.m
 	const reason = hostEnds + ", and no other host can take over: the VM is shut down"
-	if m.state == Solo {
-		m.become(Solo, Primary, reason)
+	if m.state == Unprotected {
+		m.become(Unprotected, Primary, reason)
 	} else {
 		m.out.warn(reason)
 	}

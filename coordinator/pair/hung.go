@@ -77,7 +77,7 @@ func (m *Machine) handleSlowQEMU(reason string) {
 		}
 	case m.syncing.mayAbort():
 		m.syncing.abort(reason)
-	case m.state == Solo:
+	case m.state == Unprotected:
 		m.qemu.warnSlow(reason + "; it is the only copy of the VM, so colod does not end it. To start it from its disks, run colod shutdown VM --now and then colod start VM")
 	}
 }
@@ -127,7 +127,7 @@ func (m *Machine) endUselessQEMU(reason string) {
 		m.peers.send(m.partner, Abort{Session: m.session, Reason: clip(reason)})
 		m.cutSession()
 		m.handleLostQEMU(reason)
-	case Solo:
+	case Unprotected:
 		// A new QEMU is launched only once the hung QEMU is gone for certain.
 		m.endQEMU()
 		m.handleLostQEMU(reason)

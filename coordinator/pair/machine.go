@@ -107,7 +107,7 @@ type Machine struct {
 	startRequested bool          // an operator wants the VM started, even in maintenance
 	saving         bool          // the VM's memory is being saved, or about to be
 	restarts       int           // how often in a row QEMU has died without a secondary
-	soloAt         time.Duration // when Solo was last entered
+	unprotectedAt  time.Duration // when Unprotected was last entered
 
 	quit, exited bool   // Quit has come; Exit was emitted
 	quitWhy      string // set with quit
@@ -235,8 +235,8 @@ func (m *Machine) dispatch(ev Event) {
 		m.claiming.handleEvent(ev)
 	case Promoting:
 		m.promoting.handleEvent(ev)
-	case Solo:
-		m.stepSolo(ev)
+	case Unprotected:
+		m.stepUnprotected(ev)
 	case Stopped:
 		m.stopped.handleEvent(ev)
 	case Fenced:
@@ -275,7 +275,7 @@ func (m *Machine) settle() {
 		if m.disks.SaveOp != 0 {
 			return // the primary may wait for the waiver that follows: see findWaiver
 		}
-	case Solo, Idle:
+	case Unprotected, Idle:
 	case Promoting:
 		if !m.promoting.awaitsRetry() {
 			return

@@ -22,9 +22,9 @@ func (m *Machine) Held() string {
 		return "takeover: " + m.secondary.heldTakeover
 	case m.state == Idle && m.idle.wait == waitHeld:
 		return "start of the VM: " + m.reason
-	case m.net.lost > 0 && m.role == Primary && m.state != Solo:
+	case m.net.lost > 0 && m.role == Primary && m.state != Unprotected:
 		return "handover to host " + m.partner + ": " + m.net.why
-	case m.state == Solo && m.cfg.AutoProtect:
+	case m.state == Unprotected && m.cfg.AutoProtect:
 		return "protection"
 	}
 	return ""
@@ -58,7 +58,7 @@ func (m *Machine) adoptMaintenance(n maintenance) {
 		m.toClaiming(claim{how: TakeOver}, m.secondary.heldTakeover)
 	case m.state == Idle:
 		m.idle.retryStart()
-	case m.state == Solo && !m.clock.isSet(timerRetry):
+	case m.state == Unprotected && !m.clock.isSet(timerRetry):
 		m.protectAgain()
 	}
 }

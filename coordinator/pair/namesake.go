@@ -56,5 +56,5 @@ func (n namesakes) pollProtected() {
 	if m.planner.step == planNone && !m.quit && m.owner.SwapOp == 0 {
 		m.readRecord()
 	}
-	m.clock.set(timerOwner, soloPoll)
+	m.clock.set(timerOwner, unprotectedPoll)
 }

@@ -36,7 +36,7 @@ func (m *Machine) observe(ev Event) bool {
 		if m.role == Primary && (m.state == Syncing || m.state == Protected || m.state == Checkpointing) {
 			// The data path changes its mode and tolerances only between two epochs.
 			m.requestCheckpoint(reasonManual)
-		} else if m.state == Solo && !m.clock.isSet(timerRetry) {
+		} else if m.state == Unprotected && !m.clock.isSet(timerRetry) {
 			m.protectAgain()
 		}
 		return false

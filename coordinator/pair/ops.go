@@ -69,11 +69,11 @@ func init() {
 	operations = []operation{
 		// colod chooses a secondary and copies the VM to it. If a step fails, the VM continues
 		// unprotected. Another host is tried first, with growing pauses.
-		{op: OpProtect, ask: (*Machine).askProtect, done: []State{Protected}, lost: []State{Solo, Ready, Fenced, Idle},
+		{op: OpProtect, ask: (*Machine).askProtect, done: []State{Protected}, lost: []State{Unprotected, Ready, Fenced, Idle},
 			api: "Protect the VM now. The VM is copied to the other host. Answered when it is protected."},
 		// The primary is copied to the secondary. If a step fails, the other copy counts as lost,
 		// and this host enters the state claiming.
-		{op: OpCheckpoint, ask: (*Machine).askCheckpoint, lost: []State{Solo, Ready, Fenced, Idle},
+		{op: OpCheckpoint, ask: (*Machine).askCheckpoint, lost: []State{Unprotected, Ready, Fenced, Idle},
 			api: "Copy the primary to the secondary now. Answered when the checkpoint is done."},
 		// The other host confirms that it can take over. Then the primary's QEMU is ended at once,
 		// and the other host takes over. If a step fails before QEMU is ended, the request is
@@ -123,7 +123,7 @@ func init() {
 		// This host starts a VM that was shut down, or that stays off because of maintenance. A VM
 		// that another host has released needs --force, because it may run there. If a step fails,
 		// the record decides.
-		{op: OpStart, ask: (*Machine).askStart, done: []State{Protected, Solo}, lost: []State{Ready},
+		{op: OpStart, ask: (*Machine).askStart, done: []State{Protected, Unprotected}, lost: []State{Ready},
 			api: "Start a VM that was shut down. With on, also one that was deleted."},
 		// colod suspends automatic takeovers, starts and protection. A primary that loses its
 		// secondary still continues unprotected. When maintenance ends, colod carries out the
@@ -146,7 +146,7 @@ func init() {
 			api: "Become the primary without the witness. This can make two primaries. Use it only if the witness cannot be reached, and the VM does not run on the other host."},
 		// The secondary is given up, and the VM runs unprotected: the first step of colod disk
 		// repair and of colod snapshot create --memory. If a step fails, the record decides.
-		{op: OpAlone, ask: (*Machine).askAlone, done: []State{Solo}, lost: []State{Ready, Fenced, Idle}},
+		{op: OpAlone, ask: (*Machine).askAlone, done: []State{Unprotected}, lost: []State{Ready, Fenced, Idle}},
 		// The record is written without the secondary. The VM's network is made ready to work
 		// without colod, and the record says that this host has released the VM. Then QEMU gets its
 		// tap back, and keeps running without colod. If a step fails before the release is in the
@@ -163,7 +163,7 @@ func init() {
 		// writes this host into the record. colod continues the adoption after a restart, and
 		// launches no second QEMU. If QEMU cannot be adopted, it keeps running, and the record says
 		// that the VM is released.
-		{op: OpAdopt, ask: (*Machine).askStart, done: []State{Protected, Solo}, lost: []State{Ready}},
+		{op: OpAdopt, ask: (*Machine).askStart, done: []State{Protected, Unprotected}, lost: []State{Ready}},
 	}
 	for _, o := range operations {
 		Ops = append(Ops, o.op)

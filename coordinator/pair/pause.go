@@ -24,7 +24,7 @@ import "time"
 // askPause handles a request to pause the VM. It returns why it cannot, or "".
 func (m *Machine) askPause(a Ask) string {
 	switch {
-	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Primary && (m.state == Unprotected || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		switch {
 		case m.clock.isSet(timerGrace):
 			return beingShutDown
@@ -56,7 +56,7 @@ func (m *Machine) pauseNow() {
 	// A copy, a checkpoint, a planned change of roles and the end of COLO after a broken session
 	// (unusable) may all resume the VM.
 	if m.qemu.keepPaused && !m.qemu.paused && m.qemu.pausing == 0 && m.role == Primary && m.unusable == "" &&
-		(m.state == Solo || m.state == Protected && m.planner.step == planNone) {
+		(m.state == Unprotected || m.state == Protected && m.planner.step == planNone) {
 		m.qemu.pausing = m.out.newOp()
 		m.out.emit(PauseVM{Op: m.qemu.pausing})
 	}
@@ -79,7 +79,7 @@ func (m *Machine) handlePauseResult(ev VMPaused) {
 // askCont handles a request to resume the VM. It returns why it cannot, or "".
 func (m *Machine) askCont(a Ask) string {
 	switch {
-	case m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Primary && (m.state == Unprotected || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.qemu.keepPaused = false
 		if m.qemu.pausing == 0 {
 			m.requests.answer(OpPause, "the VM is being resumed")
@@ -125,7 +125,7 @@ func (m *Machine) resumed() {
 	case m.role != Primary:
 	case m.state == Protected || m.state == Checkpointing:
 		m.requestCheckpoint("paused")
-	case m.state == Solo && !m.clock.isSet(timerRetry):
+	case m.state == Unprotected && !m.clock.isSet(timerRetry):
 		m.protectAgain()
 	}
 }
@@ -143,7 +143,7 @@ func (m *Machine) HeldStill() bool { return m.qemu.keepPaused }
 // askReboot handles a request to reset the VM. It returns why it cannot, or "".
 func (m *Machine) askReboot(a Ask) string {
 	switch {
-	case m.role == Primary && m.qemu.id != 0 && (m.state == Solo || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
+	case m.role == Primary && m.qemu.id != 0 && (m.state == Unprotected || m.state == Protected || m.state == Checkpointing || m.state == Syncing):
 		m.requests.add(a)
 		m.crash.reboots = nil // an operator has stepped in, so earlier reboots no longer count
 		if m.qemu.resetting == 0 {
@@ -186,7 +186,7 @@ func (m *Machine) followMigration(ev QEMUMigration) {
 		if m.qemu.migrating {
 			m.qemu.migrating = false
 			m.out.warn("the VM's migration by another program ended: " + ev.Status)
-			if m.state == Solo && !m.clock.isSet(timerRetry) {
+			if m.state == Unprotected && !m.clock.isSet(timerRetry) {
 				m.protectAgain()
 			}
 		}
@@ -210,7 +210,7 @@ func (m *Machine) stopAfterMigration() {
 	m.wish.cancel()
 	const reason = "another program has migrated the VM"
 	switch m.state {
-	case Solo, Promoting, Idle, Syncing, Protected, Checkpointing, Claiming, Switching:
+	case Unprotected, Promoting, Idle, Syncing, Protected, Checkpointing, Claiming, Switching:
 		if m.session != "" {
 			m.peers.send(m.partner, PeerEnded{Generation: m.owner.Record.Generation, Reason: reason})
 		}

@@ -28,10 +28,10 @@ func TestPeerSetReadsStatus(t *testing.T) {
 		ready, rival, newer, hasNoQEMU bool
 	}{
 		{name: "ready", status: Status{Arbiter: "x", State: Ready, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
-		{name: "newer primary", status: Status{Arbiter: "x", State: Solo, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
+		{name: "newer primary", status: Status{Arbiter: "x", State: Unprotected, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
 		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7},
 		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Ready, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
-		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Solo, Role: Primary, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
+		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Unprotected, Role: Primary, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
 	} {
 		ps := newPeerSet()
 		ps.storeStatus("b", &c.status)
@@ -71,7 +71,7 @@ func TestPeerSetReportsChanges(t *testing.T) {
 // TestLostRivalStillCounts: a lost rival may still run the VM, until it reports that it does not.
 func TestLostRivalStillCounts(t *testing.T) {
 	ps := newPeerSet()
-	ps.storeStatus("b", &Status{Arbiter: "y", State: Solo, HasQEMU: true, Generation: 1})
+	ps.storeStatus("b", &Status{Arbiter: "y", State: Unprotected, HasQEMU: true, Generation: 1})
 	if ps.markDown("b"); ps.explainRival() == "" {
 		t.Error("a lost rival is forgotten")
 	}

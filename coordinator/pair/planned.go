@@ -228,7 +228,7 @@ func (p *planner) explainObstacle() string {
 // askMigrate handles a request to give the host a.Target a role. That needs nothing, a switchover,
 // or a move to a third host. It returns why it cannot, or "".
 func (m *Machine) askMigrate(a Ask) string {
-	isServing := m.role == Primary && (m.state == Protected || m.state == Checkpointing || m.state == Solo)
+	isServing := m.role == Primary && (m.state == Protected || m.state == Checkpointing || m.state == Unprotected)
 	switch {
 	case a.Target == "":
 		return "the host to migrate to is missing"
@@ -240,15 +240,15 @@ func (m *Machine) askMigrate(a Ask) string {
 	case a.Target == m.cfg.Self && a.Role != Secondary:
 		m.requests.reply(a, "") // the VM already runs here
 		return ""
-	case a.Target == m.cfg.Self && m.state == Solo:
+	case a.Target == m.cfg.Self && m.state == Unprotected:
 		return "there is no secondary that could take over; " + m.state.Describe(m.reason)
 	case a.Target == m.cfg.Self:
 		// The primary's host is to become the secondary.
 		return m.planner.beginSwitchover(a, m.partner)
-	case m.state != Solo && a.Target == m.partner && a.Role == Secondary:
+	case m.state != Unprotected && a.Target == m.partner && a.Role == Secondary:
 		m.requests.reply(a, "") // the target runs the secondary already
 		return ""
-	case m.state != Solo && a.Target == m.partner:
+	case m.state != Unprotected && a.Target == m.partner:
 		return m.planner.beginSwitchover(a, m.partner)
 	}
 	return m.planner.beginMove(a)
@@ -294,7 +294,7 @@ func (p *planner) handleChoice(ev Chosen) {
 	switch {
 	case ev.Err != "":
 		p.abort("the VM stays where it is: " + ev.Err)
-	case p.m.state == Solo:
+	case p.m.state == Unprotected:
 		p.syncTarget()
 	default:
 		p.checkWitness()
@@ -455,7 +455,7 @@ func (p *planner) abort(why string) {
 	m.choice.restore = m.choice.restore || p.step == planFree || p.step == planSync
 	if p.step == planChoose {
 		// The plan may have replaced a choice that waited in the queue.
-		if m.choice.op = 0; m.state == Solo && !m.clock.isSet(timerRetry) {
+		if m.choice.op = 0; m.state == Unprotected && !m.clock.isSet(timerRetry) {
 			m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 		}
 	}
@@ -476,14 +476,14 @@ func (p *planner) followTransition(s State) {
 	case planChoose, planReach, planLetGo, planCheck, planCover, planPause:
 		stepStates = []State{Protected, Checkpointing}
 		if p.step == planChoose {
-			stepStates = append(stepStates, Solo)
+			stepStates = append(stepStates, Unprotected)
 		}
 	case planFree:
-		stepStates = []State{Claiming, Promoting, Solo, Syncing}
+		stepStates = []State{Claiming, Promoting, Unprotected, Syncing}
 	case planSync:
 		stepStates = []State{Syncing, Protected}
 	case planUnbind, planRecord:
-		stepStates = []State{Solo}
+		stepStates = []State{Unprotected}
 		if s == Stopped && m.stopped.letGo { // the request is answered when QEMU is released
 			p.plan = plan{}
 			m.clock.clear(timerSwitch)

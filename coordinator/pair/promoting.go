@@ -1,7 +1,7 @@
 package pair
 
 // This file handles Promoting, in which a host that may run the VM alone makes it serve clients.
-// The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters Solo.
+// The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters Unprotected.
 //
 // To free QEMU is to make it leave COLO. To open the data path is to let the VM's output reach
 // clients without comparison.
@@ -94,10 +94,10 @@ func (st *promotingState) openDataPath() {
 	}
 }
 
-// finishIfReady moves to Solo once the VM runs and its output reaches clients.
+// finishIfReady moves to Unprotected once the VM runs and its output reaches clients.
 func (st *promotingState) finishIfReady() {
 	if st.isOpen && !st.launching && !st.m.qemu.isBeingFreed() {
-		st.m.toSolo(st.why)
+		st.m.toUnprotected(st.why)
 	}
 }
 

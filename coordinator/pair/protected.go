@@ -36,7 +36,7 @@ func (m *Machine) toProtectedPrimary() {
 	// This comes after Armed, because only a protected secondary accepts the planner's HandOver.
 	m.planner.continueProtected()
 	m.ckpt.scheduleNext()
-	m.clock.set(timerOwner, soloPoll)
+	m.clock.set(timerOwner, unprotectedPoll)
 	if m.quit {
 		m.quitAsPrimary()
 	}

@@ -16,7 +16,7 @@ func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
 		want      State
 	}{
 		{"the primary gives up", Received{From: "b", Msg: Abort{Session: "s-1"}}, Ready},
-		{"its status has no session", Received{From: "b", Msg: Status{Boot: 1, State: Solo, Role: Primary, Generation: 3}}, Ready},
+		{"its status has no session", Received{From: "b", Msg: Status{Boot: 1, State: Unprotected, Role: Primary, Generation: 3}}, Ready},
 		{"it is lost", PeerDown{Peer: "b"}, Ready},
 		{"it gives an older session up", Received{From: "b", Msg: Abort{Session: "s-0"}}, Syncing},
 		{"it still waits", Received{From: "b", Msg: Status{Boot: 1, State: Syncing, Role: Primary, Generation: 3, Session: "s-1"}}, Syncing},

@@ -44,7 +44,7 @@ func (m *Machine) relistPeers(ev Reconfigured) {
 	ps.order = order
 	// The reason why there is no secondary may name a dropped host, and the next attempt may be far
 	// off.
-	if hasDropped && m.state == Solo && m.autoProtects() && m.planner.step == planNone && len(ps.listReady()) == 0 {
+	if hasDropped && m.state == Unprotected && m.autoProtects() && m.planner.step == planNone && len(ps.listReady()) == 0 {
 		m.reason = NotProtected + cmp.Or(m.explainCannotProtect(), ps.explainNoneReady())
 		m.sendStatus()
 	}

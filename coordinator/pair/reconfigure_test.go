@@ -13,7 +13,7 @@ func TestReasonNamesNoRemovedHost(t *testing.T) {
 	m := New(cfg)
 	m.Step(Start{Boot: 1})
 	m.Step(QEMUFound{Op: m.qemu.finding})
-	m.state, m.role, m.owner.Record = Solo, Primary, witness.Record{Pair: "g", Generation: 3, Primary: "b"}
+	m.state, m.role, m.owner.Record = Unprotected, Primary, witness.Record{Pair: "g", Generation: 3, Primary: "b"}
 	m.retryChoiceLater(m.peers.explainNoneReady())
 	if !strings.Contains(m.Reason(), "host a") {
 		t.Fatal(m.Reason())

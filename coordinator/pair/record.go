@@ -191,7 +191,7 @@ func (m *Machine) ranUnderFormerArbiter() bool {
 // rewriteStaleRecord writes the newest record again if this host is the primary and the witness
 // holds a stale record.
 func (m *Machine) rewriteStaleRecord() {
-	serves := m.role == Primary && (m.state == Solo || m.state == Protected || m.state == Checkpointing)
+	serves := m.role == Primary && (m.state == Unprotected || m.state == Protected || m.state == Checkpointing)
 	switch {
 	case !serves || m.owner.SwapOp != 0:
 	case m.owner.IsStale():

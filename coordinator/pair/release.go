@@ -40,7 +40,7 @@ func (m *Machine) askRelease(a Ask) string {
 		return "the VM does not run here; release it on host " + node
 	}
 	switch {
-	case m.state != Solo && m.state != Protected && m.state != Checkpointing:
+	case m.state != Unprotected && m.state != Protected && m.state != Checkpointing:
 		return m.explainBusy()
 	case m.planner.op == OpRelease:
 		return "another adoption or release is under way"
@@ -63,7 +63,7 @@ func (m *Machine) askRelease(a Ask) string {
 	}
 	m.requests.add(a)
 	m.planner.plan = plan{op: OpRelease, force: a.Force}
-	if m.state == Solo {
+	if m.state == Unprotected {
 		m.planner.unbindNetwork()
 		return ""
 	}
@@ -136,7 +136,7 @@ func (p *planner) handleReleaseEvent(ev Event) bool {
 // before.
 func (p *planner) abortRelease(why string) {
 	m := p.m
-	if m.state == Solo {
+	if m.state == Unprotected {
 		m.clock.set(timerRetry, m.cfg.RetryMin)
 	}
 	p.abort(why)

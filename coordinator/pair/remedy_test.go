@@ -45,7 +45,7 @@ func TestWaiverNeedsOneDeletion(t *testing.T) {
 	s.play("protected", "away a", "away b", "hold b Inherit", "event a HeldBack By=disk", "pass 1s")
 	b := s.node("b")
 	s.step(b, Noted{Op: b.m.disks.SaveOp})
-	if s.play("pass 1s"); s.node("a").m.State() != Solo {
+	if s.play("pass 1s"); s.node("a").m.State() != Unprotected {
 		t.Errorf("the primary is %v", s.node("a").m.State())
 	}
 }

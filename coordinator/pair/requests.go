@@ -148,10 +148,10 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 		}
 	}
 	switch {
-	case s == Solo && how == TakeOver: // this host was the secondary, and has taken over
+	case s == Unprotected && how == TakeOver: // this host was the secondary, and has taken over
 		q.answer(OpFailover, "")
 		q.answer(OpSwitchover, "")
-	case s == Solo: // the VM has stayed here
+	case s == Unprotected: // the VM has stayed here
 		q.answer(OpFailover, why)
 	case s == Ready && q.owner.Record.Primary != q.cfg.Self: // the other host has taken over
 		q.answer(OpFailover, "")

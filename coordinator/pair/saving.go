@@ -16,7 +16,7 @@ func (m *Machine) setSaving(on bool) {
 	switch {
 	case on && m.role == Primary && (m.state == Protected || m.state == Checkpointing):
 		m.choice.restore = true
-	case !on && m.state == Solo && !m.clock.isSet(timerRetry):
+	case !on && m.state == Unprotected && !m.clock.isSet(timerRetry):
 		m.protectAgain()
 	}
 	m.stopSaving()

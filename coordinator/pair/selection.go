@@ -175,7 +175,7 @@ func (s *selection) finish(err string) {
 		m.owner.RewriteRequested = true
 		m.rereadRecord()
 	}
-	if m.state == Solo {
+	if m.state == Unprotected {
 		m.choice.failures = 0
 		m.clock.set(timerRetry, 0)
 	}

@@ -103,7 +103,7 @@ func (s *shutdown) end(grace time.Duration, isOrderly bool, reason string) {
 func (s *shutdown) isPrimary() bool {
 	m := s.m
 	switch m.state {
-	case Solo, Syncing, Protected, Checkpointing, Promoting:
+	case Unprotected, Syncing, Protected, Checkpointing, Promoting:
 		return m.role == Primary
 	case Claiming:
 		// Nor may a primary that is taking a switchover back (still), because the other host may
@@ -241,7 +241,7 @@ func (s *shutdown) giveUp() {
 	m.requests.answerMatching(func(a Ask) bool { return a.Op == OpStop || a.Op == OpDelete },
 		late+". Wait for it and repeat the command, or power it off with colod shutdown VM --now")
 	m.sendStatus()
-	if m.state == Solo {
+	if m.state == Unprotected {
 		m.protectAgain()
 	}
 }

@@ -9,7 +9,7 @@ func (m *Machine) Stake() rollcall.Stake {
 	switch m.state {
 	case Protected, Checkpointing:
 		s.Partner, s.HasCopy = m.partner, m.qemu.isActive()
-	case Solo, Syncing, Claiming, Promoting:
+	case Unprotected, Syncing, Claiming, Promoting:
 		s.HasCopy = m.qemu.isActive()
 	}
 	return s

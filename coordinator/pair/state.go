@@ -31,8 +31,8 @@ const (
 	// Promoting: the ownership record names this host and no secondary. QEMU is being launched,
 	// adopted or freed from COLO, and the data path is being opened.
 	Promoting
-	// Solo: the VM runs on this host only, as the ownership record allows.
-	Solo
+	// Unprotected: the VM runs on this host only, as the ownership record allows.
+	Unprotected
 	// Stopped: the VM was shut down on purpose, or cannot be run. No host takes over. The state
 	// ends when an operator starts the VM, or when another host becomes the primary.
 	Stopped
@@ -47,7 +47,7 @@ const (
 var stateNames = map[State]string{
 	Idle: "idle", Ready: "standby", Syncing: "syncing", Protected: "protected",
 	Checkpointing: "checkpointing", Claiming: "claiming", Promoting: "promoting",
-	Solo: "solo", Stopped: "stopped", Fenced: "fenced", Switching: "switching",
+	Unprotected: "solo", Stopped: "stopped", Fenced: "fenced", Switching: "switching",
 }
 
 func (s State) String() string {
@@ -86,7 +86,7 @@ type Transition struct {
 // Transitions lists all legal moves; Machine.become reports any other as a fault. A case that
 // begins with (primary) or (secondary) applies only to the host with that role.
 //
-// Output reaches clients without comparison only in Promoting and Solo, and on the primary in
+// Output reaches clients without comparison only in Promoting and Unprotected, and on the primary in
 // Syncing. The record then names this host, and no secondary or one that has left for good. The one
 // exception is OpForce, which does not wait for the record.
 var Transitions = []Transition{
@@ -102,7 +102,7 @@ var Transitions = []Transition{
 	{Ready, Claiming, "the record names this host as secondary, and the primary's host does not come back, or without its disks; or an operator starts the VM here"},
 
 	{Syncing, Protected, "the first checkpoint is done, and the record names the secondary"},
-	{Syncing, Solo, "(primary) protection failed before anything was changed here"},
+	{Syncing, Unprotected, "(primary) protection failed before anything was changed here"},
 	{Syncing, Promoting, "(primary) protection failed on the way, and the VM continues unprotected; or QEMU died and is started again"},
 	{Syncing, Claiming, "(primary) the other side was lost while the record was being written; (secondary) the primary is lost, and the record names this host as secondary"},
 	{Syncing, Idle, "(primary) QEMU on this host died while the record was being written, so the other host may take over; or maintenance prevents its start"},
@@ -134,18 +134,18 @@ var Transitions = []Transition{
 	{Claiming, Idle, "this host won the record, but has no running QEMU, and maintenance prevents a start; or the VM was handed over, and the other host is lost before it is known to run there"},
 	{Claiming, Stopped, "the VM was shut down on purpose"},
 
-	{Promoting, Solo, "the VM runs here, and its output reaches clients"},
+	{Promoting, Unprotected, "the VM runs here, and its output reaches clients"},
 	{Promoting, Idle, "QEMU died, and maintenance prevents a start; or QEMU cannot be launched, and this host gives the VM back to the other host"},
 	{Promoting, Fenced, "the record names the other host"},
 	{Promoting, Stopped, "QEMU cannot be run, or the VM was shut down on purpose"},
 
-	{Solo, Syncing, "the other host is ready to run a secondary"},
-	{Solo, Promoting, "QEMU died and no host has a copy: it is started again"},
-	{Solo, Solo, "this host is being shut down, and no other host can take over: the VM is shut down"},
-	{Solo, Idle, "QEMU died, and maintenance prevents a start; or the VM was shut down with this host"},
-	{Solo, Claiming, "QEMU died, and the record was changed to name a secondary, or a release was being recorded"},
-	{Solo, Fenced, "the record names the other host"},
-	{Solo, Stopped, "the VM was shut down on purpose, or dies again and again"},
+	{Unprotected, Syncing, "the other host is ready to run a secondary"},
+	{Unprotected, Promoting, "QEMU died and no host has a copy: it is started again"},
+	{Unprotected, Unprotected, "this host is being shut down, and no other host can take over: the VM is shut down"},
+	{Unprotected, Idle, "QEMU died, and maintenance prevents a start; or the VM was shut down with this host"},
+	{Unprotected, Claiming, "QEMU died, and the record was changed to name a secondary, or a release was being recorded"},
+	{Unprotected, Fenced, "the record names the other host"},
+	{Unprotected, Stopped, "the VM was shut down on purpose, or dies again and again"},
 
 	{Stopped, Ready, "the VM runs on the other host"},
 	{Stopped, Promoting, "an operator starts the VM here"},

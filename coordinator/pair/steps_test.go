@@ -28,7 +28,7 @@ func TestRunningAloneBeginsAnEpoch(t *testing.T) {
 	s, id := newStory(t), trackHistory("a", "1.x")
 	s.node("a").cfg.Identity = id
 	s.play("start a", "pass 5s")
-	if state := s.node("a").m.State(); state != Solo || id.Report().Head() == "1.x" {
+	if state := s.node("a").m.State(); state != Unprotected || id.Report().Head() == "1.x" {
 		t.Errorf("%v with the epochs %v", state, id.Report().Epochs)
 	}
 }
@@ -248,7 +248,7 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 		s.tell(lines)
 		m.Step(Received{From: "b", Msg: PeerQEMUDied{Session: session, Reason: "its disk has failed"}})
 		m.Step(Received{From: "b", Msg: PeerQEMUDied{Session: "another", Reason: "something else"}})
-		if s.tell("go a; settle"); m.State() != Solo || !strings.HasSuffix(m.Reason(), "QEMU on host b ended: its disk has failed") {
+		if s.tell("go a; settle"); m.State() != Unprotected || !strings.HasSuffix(m.Reason(), "QEMU on host b ended: its disk has failed") {
 			t.Errorf("%s: %v: %s", lines, m.State(), m.Reason())
 		}
 	}
@@ -284,7 +284,7 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	s.node("b").launchCause = CauseMustKeepImage
 	for range 3 {
 		s.play("fail b LaunchQEMU "+CannotKeep, "go a", "go b", "settle")
-		expect("after a refusal", Solo, true)
+		expect("after a refusal", Unprotected, true)
 		s.play("hold b LaunchQEMU")
 		for wait := 0; wait < 60 && s.node("b").m.State() != Syncing; wait++ {
 			s.play("pass 1s")
@@ -302,7 +302,7 @@ func TestWaiverNeedsOnlyTheDeathOfQEMU(t *testing.T) {
 	if got := s.node("a").m.State(); got != Protected {
 		t.Errorf("the secondary may still run, and the primary is %v", got)
 	}
-	if s.play("event b QEMUDied", "pass 1s"); s.node("a").m.State() != Solo {
+	if s.play("event b QEMUDied", "pass 1s"); s.node("a").m.State() != Unprotected {
 		t.Errorf("the secondary has died, and the primary is %v", s.node("a").m.State())
 	}
 }

@@ -65,7 +65,7 @@ func (ps *peerSet) isRival(name string) bool {
 // both hosts end their QEMU, rather than neither.
 func (m *Machine) yieldToStranger() {
 	wasJustStarted := m.qemu.coldStartAt != 0 && m.clock.now-m.qemu.coldStartAt <= m.cfg.TakeoverWait
-	if !wasJustStarted || m.qemu.id == 0 || m.state != Promoting && m.state != Solo {
+	if !wasJustStarted || m.qemu.id == 0 || m.state != Promoting && m.state != Unprotected {
 		return
 	}
 	for _, name := range m.peers.order {

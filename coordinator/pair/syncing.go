@@ -50,7 +50,7 @@ const (
 type syncingState struct {
 	m *Machine
 	syncStage
-	// isImageRefused says that the pair machine's reason, in Solo or Ready, is a refusal with
+	// isImageRefused says that the pair machine's reason, in Unprotected or Ready, is a refusal with
 	// CauseMustKeepImage. A transition and replaceReason reset it.
 	isImageRefused bool
 }
@@ -149,7 +149,7 @@ func (st *syncingState) mayAbort() bool { return st.m.state == Syncing && st.ste
 // noteRefusedImage is called on both hosts after a refusal has ended the synchronisation. It marks
 // the new state's reason if that names an image that has to be kept.
 func (st *syncingState) noteRefusedImage(cause Cause) {
-	if m := st.m; cause == CauseMustKeepImage && (m.state == Solo || m.state == Ready) {
+	if m := st.m; cause == CauseMustKeepImage && (m.state == Unprotected || m.state == Ready) {
 		st.isImageRefused = true
 	}
 }
@@ -387,7 +387,7 @@ func (st *syncingState) giveUp(reason string) {
 		m.toClaiming(claim{how: Released}, reason)
 	case step == syncPreparing: // QEMU and the data path are unchanged
 		m.cutSession()
-		m.toSolo(NotProtected + reason)
+		m.toUnprotected(NotProtected + reason)
 	default:
 		m.cutSession()
 		m.toPromoting(promoteFree, Released, NotProtected+reason)

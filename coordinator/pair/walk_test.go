@@ -72,7 +72,7 @@ func (w *walker) hear(a Send) {
 			w.happens(Received{From: a.To, Msg: Prepared{Session: msg.Session}})
 		} else if rec.Secondary == a.To && w.rnd.IntN(3) != 0 {
 			w.record(a.To, "")
-			w.happens(Received{From: a.To, Msg: Status{State: Solo, Role: Primary, HasQEMU: true, Generation: rec.Generation + 1}})
+			w.happens(Received{From: a.To, Msg: Status{State: Unprotected, Role: Primary, HasQEMU: true, Generation: rec.Generation + 1}})
 		}
 	}
 }

@@ -3,9 +3,9 @@ package pair
 // words maps names of states and roles to the manual's words, which people read. JSON, metrics and
 // the protocol between hosts keep the older names.
 var words = map[string]string{
-	Solo.String():    "unprotected",
-	Ready.String():   "ready",
-	Primary.String(): "primary",
+	Unprotected.String(): "unprotected",
+	Ready.String():       "ready",
+	Primary.String():     "primary",
 }
 
 // Word returns the manual's word for the name of a state or a role.

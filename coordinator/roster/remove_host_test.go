@@ -19,16 +19,16 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 	commit(t, r, func(_ *site.Host, c *site.Change) error { return c.Give("b", &r.cfg.Pairs[0]) })
 	type holders = map[string]map[string]uint64
 	ended := witness.Record{Generation: 5, Primary: "b", Ended: true}
-	solo := witness.Record{Generation: 5, Primary: "b"}
+	unprotected := witness.Record{Generation: 5, Primary: "b"}
 	for name, c := range map[string]struct {
 		record  witness.Record
 		holders holders
 		want    string // "" if the VM does not depend on a
 	}{
 		"it runs elsewhere":         {witness.Record{Generation: 5, Primary: "b", Secondary: "c"}, holders{"b": {"g": 4}}, ""},
-		"b lists no VMs":            {solo, holders{"b": nil}, "last disks"},
-		"its primary is lost":       {solo, holders{"a": {}}, "last disks"},
-		"b cannot start it":         {solo, holders{"a": {}, "b": {}}, "last disks"},
+		"b lists no VMs":            {unprotected, holders{"b": nil}, "last disks"},
+		"its primary is lost":       {unprotected, holders{"a": {}}, "last disks"},
+		"b cannot start it":         {unprotected, holders{"a": {}, "b": {}}, "last disks"},
 		"primary":                   {witness.Record{Generation: 5, Primary: "a", Secondary: "b"}, nil, "its primary"},
 		"secondary":                 {witness.Record{Generation: 5, Primary: "b", Secondary: "a"}, nil, "its secondary"},
 		"never run":                 {witness.Record{}, nil, "has never run"},
@@ -45,7 +45,7 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, why, c.want)
 		}
 	}
-	for _, record := range []witness.Record{solo, ended} {
+	for _, record := range []witness.Record{unprotected, ended} {
 		if _, why := judgeDependence(r.site.Description(), record, "g", "c", holders{"a": {}, "c": {}}); why == "" {
 			t.Errorf("a former spare goes, although the VM's last host is lost: %v", record)
 		}

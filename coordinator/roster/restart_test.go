@@ -103,7 +103,7 @@ func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 	must.OK(t, err)
 	t.Cleanup(func() { must.OK(t, d.Close(false)) })
 	r.insert(d)
-	must.Come(t, "the VM", func() bool { st, _ := d.Status(); return st.State == pair.Solo.String() })
+	must.Come(t, "the VM", func() bool { st, _ := d.Status(); return st.State == pair.Unprotected.String() })
 	return r, d
 }
 

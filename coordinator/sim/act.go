@@ -457,16 +457,16 @@ func (n *node) speak(a pair.Speak) {
 			if n.emitting && !w.forced {
 				n.image.has, n.image.behind, n.image.unfinished, n.image.unnamed = n.lastAgreed(), false, false, false
 			}
-			goSolo, promote := n.now((*proxy.Proxy).GoSolo), n.now((*proxy.Proxy).Promote)
-			first := n.solo
+			becomeUnprotected, promote := n.now((*proxy.Proxy).BecomeUnprotected), n.now((*proxy.Proxy).Promote)
+			first := n.runUnprotected
 			switch a.How {
 			case pair.Released:
-				first = goSolo
+				first = becomeUnprotected
 			case pair.TakeOver:
 				first = promote
 			}
 			err := first()
-			for _, f := range []func() error{goSolo, promote, n.solo} {
+			for _, f := range []func() error{becomeUnprotected, promote, n.runUnprotected} {
 				if !isRole(err) {
 					break
 				}
@@ -492,9 +492,9 @@ func (n *node) now(f func(*proxy.Proxy, context.Context) error) func() error {
 	}
 }
 
-// solo calls the data path's Solo. Before, it restores the rewritten connections that an earlier
+// runUnprotected calls the data path's RunUnprotected. Before, it restores the rewritten connections that an earlier
 // run of colod has saved for this QEMU.
-func (n *node) solo() error {
+func (n *node) runUnprotected() error {
 	if v := n.qemu; v != nil && v.adjusted != nil && n.role() == "idle" {
 		err := n.now(func(p *proxy.Proxy, ctx context.Context) error {
 			if err := p.RestoreAdjusted(ctx, v.adjusted); err != nil {
@@ -506,7 +506,7 @@ func (n *node) solo() error {
 			n.w.fail("model", "%s: restore connections: %v", n.name, err)
 		}
 	}
-	return n.now((*proxy.Proxy).Solo)()
+	return n.now((*proxy.Proxy).RunUnprotected)()
 }
 
 // connectPath joins the data paths of both hosts.
@@ -698,10 +698,10 @@ func (n *node) exit() {
 	if v := n.qemu; v != nil && v.unsaved {
 		v.adjusted, v.unsaved = v.saving, false
 	}
-	if n.m.State() == pair.Solo {
+	if n.m.State() == pair.Unprotected {
 		n.tear()
 		n.mend()
-		n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Solo(ctx) })
+		n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.RunUnprotected(ctx) })
 		if n.px.Rewritten() == 0 {
 			_ = n.dev.SetMode(netfilter.Pass)
 		}

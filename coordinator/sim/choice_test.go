@@ -73,7 +73,7 @@ func TestCopyWithoutWitness(t *testing.T) {
 		secondary.qemu.kill(true)
 		w.run(w.now+60*sec, func() bool { return primary.m.State() == pair.Syncing })
 		w.arb.down = w.now + 1000*sec
-		if !w.run(w.now+20*sec, func() bool { return primary.m.State() == pair.Solo }) {
+		if !w.run(w.now+20*sec, func() bool { return primary.m.State() == pair.Unprotected }) {
 			w.fail("progress", "the VM waits for the witness: %s", w.states())
 		}
 		w.wantService(kind, 20*sec)
@@ -96,7 +96,7 @@ func TestChoiceWithoutWaiver(t *testing.T) {
 		w.run(w.now+12*sec, nil)
 		w.wantService(kind, 20*sec)
 		w.run(w.now+hang, nil)
-		if primary.m.State() != pair.Solo {
+		if primary.m.State() != pair.Unprotected {
 			w.fail("progress", "the secondary is not given up although it can waive now: %s", w.states())
 		}
 		w.arb.down = 0

@@ -405,7 +405,7 @@ func TestTwoArbiters(t *testing.T) {
 			w.arb.stray = rec
 		}
 		a.start()
-		if !w.run(60*sec, func() bool { return a.m.State() == pair.Solo }) {
+		if !w.run(60*sec, func() bool { return a.m.State() == pair.Unprotected }) {
 			w.fail("progress", "the guest is not started")
 		}
 		guest := a.qemu

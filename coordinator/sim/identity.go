@@ -72,7 +72,7 @@ func (n *node) checkNotParted() {
 // made histories part.
 func (w *world) chooseRunning() {
 	for _, n := range w.nodes {
-		if n.awake() && n.m.State() == pair.Solo && n.identity.NeedsChoice() {
+		if n.awake() && n.m.State() == pair.Unprotected && n.identity.NeedsChoice() {
 			n.checkNotParted()
 			w.stats.Parted++
 			w.ask(n, pair.Ask{ID: 94, Op: identity.OpChoose, Target: n.name})

@@ -56,7 +56,7 @@ func TestRestoredWitness(t *testing.T) {
 				n.crash()
 			}
 		}
-		w.await("the takeover", func() bool { return b.m.State() == pair.Solo && !b.image.unsaved })
+		w.await("the takeover", func() bool { return b.m.State() == pair.Unprotected && !b.image.unsaved })
 		w.serves(b)
 		b.crash()
 		w.arb.rec, w.past.doubtful = record, true
@@ -116,7 +116,7 @@ func TestNamesake(t *testing.T) {
 		switch kind {
 		case "replaced, and alone":
 			a.crash()
-			w.await("the loss of a", func() bool { return b.m.State() == pair.Solo })
+			w.await("the loss of a", func() bool { return b.m.State() == pair.Unprotected })
 		case "copy":
 			w.run(w.now+sec, nil)
 			old = b.takeBackup()
@@ -195,19 +195,19 @@ func TestHostAndWitnessSetBack(t *testing.T) {
 	eachKind(t, []string{"other host runs", "other host is off"}, func(w *world, kind string) {
 		a, b := w.guideSetBack(2)
 		b.crash()
-		w.await("the loss of b", func() bool { return a.m.State() == pair.Solo && !a.image.unsaved })
+		w.await("the loss of b", func() bool { return a.m.State() == pair.Unprotected && !a.image.unsaved })
 		old, record := a.takeBackup(), w.arb.rec
 		b.boot()
 		w.protected("the return of b", 60*sec)
 		a.restore(old)
-		w.await("the takeover", func() bool { return b.m.State() == pair.Solo })
+		w.await("the takeover", func() bool { return b.m.State() == pair.Unprotected })
 		w.serves(b)
 		qemu := b.qemu
 		w.arb.rec, w.past.doubtful = record, true
 		if kind == "other host is off" {
 			b.crash()
 			a.boot()
-			if !w.run(w.now+4*sec, func() bool { return a.m.State() == pair.Solo }) {
+			if !w.run(w.now+4*sec, func() bool { return a.m.State() == pair.Unprotected }) {
 				w.fail("progress", "the start waits too long for a host that is off: %s", w.states())
 			}
 			return
@@ -232,7 +232,7 @@ func TestGenerationGivenTwice(t *testing.T) {
 		a.restore(old)
 		w.arb.rec, w.past.doubtful = record, true
 		a.boot()
-		w.await("the start", func() bool { return a.m.State() == pair.Solo })
+		w.await("the start", func() bool { return a.m.State() == pair.Unprotected })
 		if known := b.m.Record(); w.arb.rec.Generation != known.Generation || !known.Ended {
 			w.fail("model", "the story misses its subject: %s", w.states())
 		}

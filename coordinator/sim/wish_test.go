@@ -16,7 +16,7 @@ func TestInterruptedChoice(t *testing.T) {
 		a, b := w.guideSetBack(2)
 		record := w.arb.rec
 		a.crash()
-		w.await("the takeover", func() bool { return b.m.State() == pair.Solo && !b.image.unsaved })
+		w.await("the takeover", func() bool { return b.m.State() == pair.Unprotected && !b.image.unsaved })
 		w.serves(b)
 		b.crash()
 		w.arb.rec, w.past.doubtful = record, true

@@ -170,7 +170,7 @@ func (c *cli) confirmRepair(ctx context.Context, in io.Reader, name string) (may
 			vm.State = other.State
 		}
 	}
-	if vm.State != pair.Solo.String() && vm.State != pair.Syncing.String() {
+	if vm.State != pair.Unprotected.String() && vm.State != pair.Syncing.String() {
 		return false, nil
 	}
 	warning := fmt.Sprintf("%s is not protected (%s). If the other host cannot keep its old images, a repair overwrites them, and they may be the only good ones",

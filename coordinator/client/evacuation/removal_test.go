@@ -47,10 +47,10 @@ func TestRemovalWaitsForUnprotectedVMs(t *testing.T) {
 	}{
 		"copied to the host":          {pair.Syncing, "b", three, true, false},
 		"copied to another host":      {pair.Syncing, "c", three, true, false},
-		"waits for its copy":          {pair.Solo, "", three, true, false},
+		"waits for its copy":          {pair.Unprotected, "", three, true, false},
 		"protected by another host":   {pair.Protected, "c", three, false, false},
 		"copied to its only other":    {pair.Syncing, "b", two, false, true},
-		"no other host could take it": {pair.Solo, "", two, false, false},
+		"no other host could take it": {pair.Unprotected, "", two, false, false},
 	} {
 		vm := api.OverviewGuest{Machine: &api.GuestMachine{Nodes: c.hosts}, Status: api.PairStatus{Node: "a", Speaker: "a", State: c.state.String(), Peer: api.Peer{Node: c.other}}}
 		if c.state == pair.Protected {

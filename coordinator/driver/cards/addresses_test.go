@@ -66,7 +66,7 @@ func TestTakeoverMovesAllAddresses(t *testing.T) {
 	}
 	const early, late = "02:42:00:00:00:01", "02:42:00:00:00:02"
 	a, b := sides[0], sides[1]
-	must.OK(t, a.Data().Solo(ctx))
+	must.OK(t, a.Data().RunUnprotected(ctx))
 	sendFrom(early)
 	must.OK(t, guest.Netlink().LinkSetHardwareAddr(guest.Device("eth0"), net.HardwareAddr{0x52, 0x54, 0, 0, 0, 1}))
 	la, lb := links(t)

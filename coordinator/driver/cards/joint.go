@@ -112,13 +112,13 @@ func (j *joint) onAllCards(fn func(*Network) error) error {
 }
 
 // Speak makes a data path release the VM's output without a secondary. It calls first, which is one
-// of three methods. Solo lets the traffic of an unprotected VM flow, GoSolo lets a primary continue
+// of three methods. RunUnprotected lets the traffic of an unprotected VM flow, BecomeUnprotected lets a primary continue
 // unprotected, and Promote lets a secondary take over. The data path may have another role than the
 // caller thinks, such as when its link to the other host was never made. Then Speak tries the three
 // methods until one fits the role.
 func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestPath, context.Context) error) error {
 	err := first(d, ctx)
-	for _, other := range []func(platform.GuestPath, context.Context) error{platform.GuestPath.GoSolo, platform.GuestPath.Promote, platform.GuestPath.Solo} {
+	for _, other := range []func(platform.GuestPath, context.Context) error{platform.GuestPath.BecomeUnprotected, platform.GuestPath.Promote, platform.GuestPath.RunUnprotected} {
 		if !errors.Is(err, proxy.ErrRole) {
 			break
 		}
@@ -127,15 +127,15 @@ func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestP
 	return err
 }
 
-// Solo, GoSolo and Promote use Speak, because the cards of one VM may be in different roles. If
+// RunUnprotected, BecomeUnprotected and Promote use Speak, because the cards of one VM may be in different roles. If
 // protection ends while it is being set up, some cards have had no link yet.
 
-func (j *joint) Solo(ctx context.Context) error {
-	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.Solo) })
+func (j *joint) RunUnprotected(ctx context.Context) error {
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.RunUnprotected) })
 }
 
-func (j *joint) GoSolo(ctx context.Context) error {
-	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.GoSolo) })
+func (j *joint) BecomeUnprotected(ctx context.Context) error {
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.BecomeUnprotected) })
 }
 
 func (j *joint) Promote(ctx context.Context) error {

@@ -252,14 +252,14 @@ func (w *Network) Mute(ctx context.Context) error {
 // of each. Without a data path, those that can fail report errNoPath, and the others do nothing,
 // unless their comment says otherwise.
 
-// Solo lets the traffic of an unprotected VM flow.
-func (w *Network) Solo(ctx context.Context) error {
-	return w.withDataPath(func(d platform.DataPath) error { return d.Solo(ctx) })
+// RunUnprotected lets the traffic of an unprotected VM flow.
+func (w *Network) RunUnprotected(ctx context.Context) error {
+	return w.withDataPath(func(d platform.DataPath) error { return d.RunUnprotected(ctx) })
 }
 
-// GoSolo makes a primary unprotected, and releases all output that it holds.
-func (w *Network) GoSolo(ctx context.Context) error {
-	return w.withDataPath(func(d platform.DataPath) error { return d.GoSolo(ctx) })
+// BecomeUnprotected makes a primary unprotected, and releases all output that it holds.
+func (w *Network) BecomeUnprotected(ctx context.Context) error {
+	return w.withDataPath(func(d platform.DataPath) error { return d.BecomeUnprotected(ctx) })
 }
 
 // Promote lets a secondary's output reach the clients, in a takeover.

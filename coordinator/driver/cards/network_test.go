@@ -20,13 +20,13 @@ import (
 	"colod/proxy"
 )
 
-// slowPath is a data path whose Solo takes until end is closed.
+// slowPath is a data path whose RunUnprotected takes until end is closed.
 type slowPath struct {
 	*platformtest.DataPath
 	begun, end chan struct{}
 }
 
-func (s slowPath) Solo(context.Context) error {
+func (s slowPath) RunUnprotected(context.Context) error {
 	close(s.begun)
 	<-s.end
 	return nil
@@ -50,7 +50,7 @@ func TestLoopDoesNotWaitForPath(t *testing.T) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer close(slow.end)
-	work.Go(func() { _ = w.Solo(t.Context()) })
+	work.Go(func() { _ = w.RunUnprotected(t.Context()) })
 	<-slow.begun
 	told := make(chan struct{})
 	work.Go(func() {
@@ -133,7 +133,7 @@ func TestSettingsReachTheNextDataPath(t *testing.T) {
 	must.OK(t, w.Open("vnet0", false))
 	changed.Hold.Max = config.Duration(time.Minute)
 	(&Cards{all: []*Network{w}}).Reconfigure(changed)
-	must.OK(t, errors.Join(w.Use("vm0", false), w.Solo(t.Context()), w.StartPrimary(t.Context(), nil, proxy.Session{})))
+	must.OK(t, errors.Join(w.Use("vm0", false), w.RunUnprotected(t.Context()), w.StartPrimary(t.Context(), nil, proxy.Session{})))
 	var got compare.Config
 	must.OK(t, w.Observe(t.Context(), func(cfg compare.Config, _ []byte, _, _ int64) compare.Observer { got = cfg; return nil }))
 	if isExcused := host.DataPath().IsSilenceExcused(); got.HoldMax != time.Minute || !isExcused {

@@ -155,7 +155,7 @@ func TestTakeoverOfTwoCards(t *testing.T) {
 	}
 	a, b := sides[0].cards, sides[1].cards
 
-	must(a.Data().Solo(ctx))
+	must(a.Data().RunUnprotected(ctx))
 	var key [16]byte
 	rand.Read(key[:])
 	for i := range 2 {

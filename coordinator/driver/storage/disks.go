@@ -185,7 +185,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	if s := k.Session(); s != nil && to == pair.Protected { // as after each checkpoint
 		s.flow.EmptyOverlays()
 	}
-	if to == pair.Solo && k.state != to {
+	if to == pair.Unprotected && k.state != to {
 		k.Go(func() {
 			if err := k.Book.KeepFormer(); err != nil {
 				k.Log.Warn().Err(err).Msg("the former images keep their present names")
@@ -235,12 +235,12 @@ func (k *Disks) moveLease(to pair.State) {
 		cut = t.Files
 	}
 	// The lease lasts from the claim through the takeover, and until a new copy is complete.
-	keepsLease := to == from || to == pair.Syncing || to == pair.Solo || to == pair.Promoting && from == pair.Claiming
+	keepsLease := to == from || to == pair.Syncing || to == pair.Unprotected || to == pair.Promoting && from == pair.Claiming
 	if k.endLease != nil && !keepsLease {
 		k.endLease()
 		k.endLease = nil
 	}
-	if k.endLease == nil && (cut != nil || to == pair.Solo) {
+	if k.endLease == nil && (cut != nil || to == pair.Unprotected) {
 		var ctx context.Context
 		ctx, k.endLease = context.WithCancel(k.Ctx)
 		k.Go(func() { k.Book.KeepLease(ctx, cut) })

@@ -109,7 +109,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 		return []api.DiskResized{}, nil
 	case state == pair.Syncing:
 		return nil, fmt.Errorf("the VM is being copied to the other host, which enlarges its disks if both hosts have the new size; see colod status: %s", why)
-	case state != pair.Solo:
+	case state != pair.Unprotected:
 		return nil, errors.New("the VM is protected, so its disks grow as soon as both hosts have the new size: write it into colod.yaml on the other host too, and run colod reload there")
 	}
 	all := []api.DiskResized{}
@@ -171,7 +171,7 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	}
 	// The disks differ, or may. End the secondary, and protect the VM again.
 	r.blocked.Store(nil)
-	if state != pair.Solo {
+	if state != pair.Unprotected {
 		if err := r.Ask(ctx, pair.Ask{Op: pair.OpAlone, Why: "an operator asked to copy the disks again, because they differ"}); err != nil {
 			return err
 		}

@@ -37,13 +37,13 @@ func TestRepairKeepsWhatItReplaces(t *testing.T) {
 		r.learn(func(f *findings) { *f = c.known })
 		state := pair.Protected
 		if c.refused {
-			state = pair.Solo
+			state = pair.Unprotected
 			r.NoteRefusal("b", full)
 		}
 		r.Where = func() (pair.State, pair.Role, string) { return state, pair.Primary, "" }
 		var got []bool
 		r.Ask = func(_ context.Context, a pair.Ask) error {
-			if state = pair.Solo; a.Op != pair.OpProtect {
+			if state = pair.Unprotected; a.Op != pair.OpProtect {
 				return nil
 			}
 			if isKept, _ := r.Keeps("b"); !isKept {

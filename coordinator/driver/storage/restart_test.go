@@ -16,7 +16,7 @@ func TestNoShutdownForARollbackWithoutTheWitness(t *testing.T) {
 	away := errors.New("the witness does not answer")
 	r := &Requests{Disks: savedNode(t, "a")}
 	r.StateDir = t.TempDir()
-	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Primary, "" }
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
 	r.Arbiter = func(context.Context) error { return away }
 	r.AskIf = func(_ context.Context, a pair.Ask, _ func(*pair.Machine) error) error {
 		return errors.New("the VM was asked to " + string(a.Op))

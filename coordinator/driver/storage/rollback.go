@@ -162,7 +162,7 @@ func (r *Requests) checkStart(ctx context.Context) error {
 
 // canShutDown reports whether a primary in this state can shut the VM down for a rollback.
 func canShutDown(state pair.State) bool {
-	return slices.Contains([]pair.State{pair.Stopped, pair.Promoting, pair.Solo, pair.Syncing, pair.Protected, pair.Checkpointing}, state)
+	return slices.Contains([]pair.State{pair.Stopped, pair.Promoting, pair.Unprotected, pair.Syncing, pair.Protected, pair.Checkpointing}, state)
 }
 
 func keepsDisks(err error) error { return fmt.Errorf("the VM keeps its disks: %w", err) }

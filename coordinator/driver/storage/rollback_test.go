@@ -22,7 +22,7 @@ func TestAnnouncedRestartIsAccepted(t *testing.T) {
 // TestNoRollbackOnADrainedHost: the host would not start the VM again.
 func TestNoRollbackOnADrainedHost(t *testing.T) {
 	r := &Requests{Disks: &Disks{Node: "a", StateDir: t.TempDir()}}
-	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Primary, "" }
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
 	must.OK(t, statedir.WriteDrain(r.StateDir, hostapi.DrainState{Drained: true}))
 	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: host a is drained") {
 		t.Error(err)
@@ -33,7 +33,7 @@ func TestNoRollbackOnADrainedHost(t *testing.T) {
 func TestNoRollbackWithoutTheKernel(t *testing.T) {
 	p := &config.Pair{VM: config.VM{Kernel: filepath.Join(t.TempDir(), "deleted")}}
 	r := &Requests{Disks: &Disks{Pair: p, StateDir: t.TempDir(), QEMU: func() *platform.Running { return &platform.Running{} }}}
-	r.Where = func() (pair.State, pair.Role, string) { return pair.Solo, pair.Primary, "" }
+	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
 	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: it would not start again: vm.kernel") {
 		t.Error(err)
 	}

@@ -77,7 +77,7 @@ func TestReplacedDisksStay(t *testing.T) {
 func TestTakeoverKeepsReplacedDisks(t *testing.T) {
 	b, image := receiveRollback(t)
 	b.endLease = func() {} // so that no lease is begun
-	b.Moved(newTestPair().machine, pair.Solo)
+	b.Moved(newTestPair().machine, pair.Unprotected)
 	if kept := b.Book.ListKept(); len(kept) != 1 || kept[0].Path != image+".undamaged" || !strings.Contains(kept[0].Reason, "before a rollback") {
 		t.Errorf("kept: %+v", kept)
 	}

@@ -84,7 +84,7 @@ func TestVerifyRefuses(t *testing.T) {
 		want  string
 	}{
 		{pair.Ready, pair.NoRole, "does not run on host"}, {pair.Protected, pair.Secondary, "does not run on host"},
-		{pair.Solo, pair.Primary, "while the VM is protected"}, {pair.Syncing, pair.Primary, "while the VM is protected"},
+		{pair.Unprotected, pair.Primary, "while the VM is protected"}, {pair.Syncing, pair.Primary, "while the VM is protected"},
 	} {
 		p := newTestPair()
 		p.qemu = new(platform.Running)

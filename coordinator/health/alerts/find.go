@@ -66,7 +66,7 @@ func (v *view) failed(part string) (reason string, failed bool) {
 }
 
 func findTwoPrimaries(_ *view, p *metrics.Pair) []match {
-	i := slices.IndexFunc(p.Status.Peers, func(o api.Peer) bool { return o.Up && o.State == pair.Solo.String() })
+	i := slices.IndexFunc(p.Status.Peers, func(o api.Peer) bool { return o.Up && o.State == pair.Unprotected.String() })
 	if i < 0 || !isPrimary(p.Status) {
 		return nil
 	}

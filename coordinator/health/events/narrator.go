@@ -17,7 +17,7 @@ import (
 //
 // The pair machine (package pair) decides what this host does with the VM. A host becomes an
 // unprotected primary in three states: Claiming (it asks the witness for the ownership record),
-// Promoting, and Solo. This file calls that a "change". A session is the life of one secondary, and
+// Promoting, and Unprotected. This file calls that a "change". A session is the life of one secondary, and
 // the partner is the other host of that session.
 
 // Narrator follows one VM on one host.
@@ -73,7 +73,7 @@ type attempt struct {
 	isCancelled bool // a request on either host ends it
 }
 
-// change is what is known about the transition from a settled state to Solo, in which the VM runs
+// change is what is known about the transition from a settled state to Unprotected, in which the VM runs
 // unprotected on this host.
 type change struct {
 	cause     timeline.Cause
@@ -232,7 +232,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		}
 	case pair.Claiming, pair.Promoting:
 		n.beginChange(m, ev, a)
-	case pair.Solo:
+	case pair.Unprotected:
 		if a.From == pair.Promoting {
 			n.endChange(now, m)
 		}
@@ -250,7 +250,7 @@ func (n *Narrator) follow(now time.Time, m *pair.Machine, ev pair.Event, a pair.
 		// If the ownership record names a secondary, that host takes over and writes the entry. The
 		// exception is a VM that is shut down with its host while the witness is unreachable: its
 		// record still names a secondary that is gone.
-		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Solo || a.From == pair.Claiming)
+		endsWithHost := n.stopping && m.HostEnds() && (a.From == pair.Unprotected || a.From == pair.Claiming)
 		if r := m.Record(); endsWithHost || n.role == pair.Primary && r.Primary == n.Self && r.Secondary == "" {
 			n.tell(timeline.Fact{Kind: timeline.Down, Cause: n.findLocalCause(m, ev), CauseHost: n.Self})
 			n.forget()

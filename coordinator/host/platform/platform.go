@@ -136,13 +136,13 @@ type DataPath interface {
 // GuestPath has the operations that apply to the data paths of all network cards of a VM at once.
 // *proxy.Proxy documents them. For a VM with one card, it is that card's data path.
 type GuestPath interface {
-	// Solo lets an unprotected VM's traffic flow, and Mute blocks the VM's output.
-	Solo(context.Context) error
+	// RunUnprotected lets an unprotected VM's traffic flow, and Mute blocks the VM's output.
+	RunUnprotected(context.Context) error
 	Mute(context.Context) error
 	// Moment calls found when no client waits for a response.
 	Moment(found func())
 	// Hold begins checkpoint n on the primary's host, and holds the VM's output. With n == 0, no
-	// checkpoint follows, and the output is held until GoSolo or Mute.
+	// checkpoint follows, and the output is held until BecomeUnprotected or Mute.
 	Hold(n uint64, done func(error))
 	// Stopped tells the secondary's host when the primary was paused for checkpoint n.
 	Stopped(n uint64, at time.Time)
@@ -154,9 +154,9 @@ type GuestPath interface {
 	// SecondaryStopped and SecondaryResumed report the secondary's pause for a checkpoint.
 	SecondaryStopped(at time.Time)
 	SecondaryResumed(at time.Time)
-	// GoSolo lets a primary continue unprotected, and Promote lets a secondary take over. The host
+	// BecomeUnprotected lets a primary continue unprotected, and Promote lets a secondary take over. The host
 	// must have won the ownership record.
-	GoSolo(context.Context) error
+	BecomeUnprotected(context.Context) error
 	Promote(context.Context) error
 	// SetCheckpointCost gives the duration of a checkpoint, which the comparison timeout follows.
 	SetCheckpointCost(time.Duration)

@@ -65,12 +65,14 @@ func (d *DataPath) become(role string, from ...string) error {
 	return fmt.Errorf("become %s from %s: %w", role, d.role, proxy.ErrRole)
 }
 
-func (d *DataPath) Solo(context.Context) error { return d.become("solo", "idle", "muted", "solo") }
+func (d *DataPath) RunUnprotected(context.Context) error {
+	return d.become("solo", "idle", "muted", "solo")
+}
 func (d *DataPath) Mute(context.Context) error {
 	return d.become("muted", "idle", "muted", "solo", "primary", "secondary")
 }
-func (d *DataPath) GoSolo(context.Context) error  { return d.become("solo", "primary") }
-func (d *DataPath) Promote(context.Context) error { return d.become("solo", "secondary") }
+func (d *DataPath) BecomeUnprotected(context.Context) error { return d.become("solo", "primary") }
+func (d *DataPath) Promote(context.Context) error           { return d.become("solo", "secondary") }
 
 func (d *DataPath) StartPrimary(_ context.Context, l platform.NetLink, _ proxy.Session) error {
 	if err := d.become("primary", "solo", "primary"); err != nil {

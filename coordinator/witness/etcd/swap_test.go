@@ -202,7 +202,7 @@ func TestRecordThatWentBack(t *testing.T) {
 		}
 	}
 	now, err := a.Get(within(t, longEnough), "p")
-	if err != nil || m.State() != pair.Solo || now.Primary != "b" || now.Generation != 3 {
+	if err != nil || m.State() != pair.Unprotected || now.Primary != "b" || now.Generation != 3 {
 		t.Errorf("%s: %s; record %v, %v", m.State(), m.Reason(), now, err)
 	}
 }

@@ -305,7 +305,7 @@ proctype node(byte i)
 		/* Ready. */
 		:: st[i] == STANDBY && (kGen[i] != recGen || MINE(i)) -> look(i); if :: MINE(i) -> go = TOIDLE :: else fi
 
-		/* Solo: protect again. */
+		/* Unprotected: protect again. */
 		:: st[i] == SOLO && vm[i] == FREE && up[i] && up[j] && OK && st[j] == STANDBY && vm[j] == NOVM && !muting[j] && !rs[i] ->
 			sessions++; ses[i] = sessions; st[i] = SPREP; w[i] = 0; ck[i] = 0; say = PREPARE
 		:: st[i] == SOLO && vm[i] == NOVM -> go = TOPROMO

@@ -29,8 +29,8 @@ mtype = {
 	off,      /* colod does not run, and nothing of a guest here is heard */
 	unled,    /* colod does not run; the kernel lets out what the guest says alone */
 	idle,     /* Idle, Ready: no VM, or one that is being ended */
-	alone,    /* Solo */
-	ahead,    /* Solo, by the word of a secondary that has ended its copy: the record may still name that one too */
+	alone,    /* Unprotected */
+	ahead,    /* Unprotected, by the word of a secondary that has ended its copy: the record may still name that one too */
 	copying,  /* Syncing as speaker, up to the arming checkpoint; the guest is still heard alone */
 	armed,    /* Syncing as speaker, the record is being written */
 	guarded,  /* Protected as speaker */

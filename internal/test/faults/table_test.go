@@ -1238,7 +1238,7 @@ var pages = []page{
 			{"unlogged-input-confirmed", "TestFullLogIsTold", "only logged input is confirmed",
 				"s.void = !logged", "s.void = false"},
 		}},
-		{"proxy/solo.go", []fault{
+		{"proxy/unprotected.go", []fault{
 			{"mute-leaves-kernel-open", "TestMuteClosesTheKernelPath", "blocking output includes the kernel's path",
 				"err := p.setMode(netfilter.Mute)", "err := error(nil)"},
 		}},

@@ -2,7 +2,7 @@ package pair
 
 import "time"
 
-// This file handles Solo, in which the VM runs unprotected on this host. The host polls the
+// This file handles Unprotected, in which the VM runs unprotected on this host. The host polls the
 // ownership record, tries to protect the VM again, and restarts a QEMU that dies.
 //
 // Terms and names from other files:
@@ -21,10 +21,10 @@ import "time"
 //   - The stop mode says what is left to do on the way to Stopped: nothing (stopKeep), end QEMU
 //     (stopEnd), or also write the end into the record (stopRecord).
 
-// toSolo enters Solo: the VM runs here unprotected.
-func (m *Machine) toSolo(reason string) {
-	m.soloAt = m.clock.now
-	m.become(Solo, Primary, reason)
+// toUnprotected enters Unprotected: the VM runs here unprotected.
+func (m *Machine) toUnprotected(reason string) {
+	m.unprotectedAt = m.clock.now
+	m.become(Unprotected, Primary, reason)
 	m.clock.set(timerRetry, m.choice.backoff(m.promoting.how))
 	m.scheduleRecordPoll()
 	m.answerForce()
@@ -39,13 +39,13 @@ func (m *Machine) toSolo(reason string) {
 	}
 }
 
-// soloPoll is how often a primary checks that the witness still has its ownership record.
-const soloPoll = 10 * time.Second
+// unprotectedPoll is how often a primary checks that the witness still has its ownership record.
+const unprotectedPoll = 10 * time.Second
 
 // scheduleRecordPoll sets the time of the next read of the ownership record. The time counts from
 // the last read, so a failed attempt to protect the VM does not postpone the next read.
 func (m *Machine) scheduleRecordPoll() {
-	wait := m.owner.ReadAt + soloPoll - m.clock.now
+	wait := m.owner.ReadAt + unprotectedPoll - m.clock.now
 	if m.owner.MustReread {
 		wait = 0
 	}
@@ -62,8 +62,8 @@ func doubled(d, limit time.Duration, n int) time.Duration {
 	return d
 }
 
-// stepSolo handles the events in Solo.
-func (m *Machine) stepSolo(ev Event) {
+// stepUnprotected handles the events in Unprotected.
+func (m *Machine) stepUnprotected(ev Event) {
 	switch ev := ev.(type) {
 	case Received, PeerUp:
 		if !m.clock.isSet(timerRetry) {
@@ -87,7 +87,7 @@ func (m *Machine) stepSolo(ev Event) {
 			}
 		case timerPoll:
 			m.readRecord()
-			m.clock.set(timerPoll, soloPoll)
+			m.clock.set(timerPoll, unprotectedPoll)
 		case timerGrace:
 			m.graceOver()
 		}
@@ -120,7 +120,7 @@ func (m *Machine) protectAgain() {
 // awaitsFormerPrimary reports whether a host may still be ending its QEMU after a takeover. A choice
 // without that host would fail, or would take a host to which all disks must be copied.
 func (m *Machine) awaitsFormerPrimary() bool {
-	return m.promoting.how == TakeOver && m.clock.now-m.soloAt < m.cfg.SettleWait && !m.choice.areAllReady()
+	return m.promoting.how == TakeOver && m.clock.now-m.unprotectedAt < m.cfg.SettleWait && !m.choice.areAllReady()
 }
 
 // autoProtects reports whether the VM is to be protected without being asked.
@@ -163,7 +163,7 @@ func (m *Machine) handleLostQEMU(reason string) {
 		m.toHeld("QEMU died: " + reason)
 		return
 	}
-	if m.clock.now-m.soloAt > restartMemory {
+	if m.clock.now-m.unprotectedAt > restartMemory {
 		m.restarts = 0
 	}
 	m.restarts++

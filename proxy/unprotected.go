@@ -14,17 +14,17 @@ import (
 // is usually back within this time.
 const kernelAfter = int64(2e9)
 
-// Solo lets the VM's traffic flow without a peer. The ownership record must allow that. The kernel
+// RunUnprotected lets the VM's traffic flow without a peer. The ownership record must allow that. The kernel
 // forwards the traffic, unless rewritten connections are left.
-func (p *Proxy) Solo(ctx context.Context) error {
+func (p *Proxy) RunUnprotected(ctx context.Context) error {
 	return p.callAndWait(ctx, func(reply func(error)) {
 		switch p.role {
-		case roleIdle, roleMuted, roleSolo, roleOrphan:
+		case roleIdle, roleMuted, roleUnprotected, roleOrphan:
 			if p.role == roleOrphan {
 				p.becomeMuted()
 			}
-			p.role = roleSolo
-			err := p.configureSoloPath()
+			p.role = roleUnprotected
+			err := p.configureUnprotectedPath()
 			if err == nil {
 				err = p.openUplinkTX()
 			}
@@ -42,9 +42,9 @@ func (p *Proxy) Solo(ctx context.Context) error {
 	})
 }
 
-// configureSoloPath sets the path's mode for an unprotected VM without losing a frame. If the proxy
+// configureUnprotectedPath sets the path's mode for an unprotected VM without losing a frame. If the proxy
 // has been forwarding frames, it continues. It must also do so while connections are rewritten.
-func (p *Proxy) configureSoloPath() error {
+func (p *Proxy) configureUnprotectedPath() error {
 	p.kernelAt = p.nowMono + kernelAfter
 	p.seqadj.Expire(p.nowMono)
 	rewritten := p.seqadj.Len() > 0
