@@ -108,7 +108,7 @@ func (d *Daemon) isReplacementOverdue() bool {
 // for it, and when a replacement of the authorities has moved on. The daemon cannot renew by
 // itself, because it may neither read the authorities' keys nor write its certificates.
 func (d *Daemon) relayRenewalRequests() {
-	a, ok := d.arb.(*etcd.Arbiter)
+	a, ok := d.arb.(*etcd.Witness)
 	if !ok {
 		return
 	}

@@ -43,7 +43,7 @@ type Options struct {
 	Version  string
 	Log      zerolog.Logger
 	Platform platform.Platform // nil: the real host
-	Arbiter  roster.Witness    // nil: the witness that the configuration names
+	Witness  roster.Witness    // nil: the witness that the configuration names
 	// WithGuests also shuts the VMs down when the daemon is stopped.
 	WithGuests bool
 	// Heartbeats is the command of a process that exchanges the heartbeats (see
@@ -210,8 +210,8 @@ func (d *Daemon) open() error {
 		d.log.Error().Str("key", w.Key).Msg("colod runs, but its configuration is not safe: " + w.String())
 	}
 	d.sup = supervise.Start(d.log)
-	if d.arb = d.opt.Arbiter; d.arb == nil {
-		if d.arb, err = openArbiter(d.ctx, d.cfg, d.log, d.doubtArbiter); err != nil {
+	if d.arb = d.opt.Witness; d.arb == nil {
+		if d.arb, err = openWitness(d.ctx, d.cfg, d.log, d.doubtWitness); err != nil {
 			return err
 		}
 	}
@@ -262,7 +262,7 @@ type hostParts struct {
 // NewDriver makes the driver of the VM with the entry p. For boot, see roster.MakeBoot.
 func (d *Daemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
-		Pair: p, Node: d.cfg, Platform: d.opt.Platform, Arbiter: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
+		Pair: p, Node: d.cfg, Platform: d.opt.Platform, Witness: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
 		IsNightly:  func() bool { return d.roster.Applied().Backup.To != "" },
 		StartVM:    func(ctx context.Context) error { return server.StartWished(ctx, d.server, p.Name) },
 		VMIdentity: func() *vmid.VMIdentity { return d.roster.VMIdentity(p.Name) },
@@ -334,7 +334,7 @@ func (d *Daemon) close() error {
 	if d.timeline != nil {
 		errs = append(errs, d.timeline.Close())
 	}
-	if d.arb != nil && d.opt.Arbiter == nil {
+	if d.arb != nil && d.opt.Witness == nil {
 		errs = append(errs, d.arb.Close())
 	}
 	return errors.Join(errs...)

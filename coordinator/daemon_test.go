@@ -60,7 +60,7 @@ type testPair struct {
 	nodes    map[string]*testNode
 	bare     bool           // hosts can crash
 	hostEnds atomic.Bool    // a daemon that is stopped sees its whole host shut down
-	arbiter  roster.Witness // nil: the configured one
+	witness  roster.Witness // nil: the configured one
 }
 
 type testNode struct {
@@ -144,7 +144,7 @@ func (p *testPair) prepare(name string) *testNode {
 func (p *testPair) launch(n *testNode) {
 	p.T.Helper()
 	node, err := NewDaemon(Options{
-		Config: n.cfg, Version: "test", Platform: n.plat, Log: zerolog.New(n.log).With().Timestamp().Logger(), Arbiter: p.arbiter,
+		Config: n.cfg, Version: "test", Platform: n.plat, Log: zerolog.New(n.log).With().Timestamp().Logger(), Witness: p.witness,
 		Notify:   n.notify,
 		HostEnds: func(context.Context) bool { return p.hostEnds.Load() },
 	})
@@ -183,7 +183,7 @@ func (p *testPair) crash(name string) {
 	n.crashed.Store(true)
 	qemu := p.QEMU(name)
 	// else the end of its streams may still make it claim
-	if p.arbiter == nil && n.cfg.Arbiter.Etcd != nil {
+	if p.witness == nil && n.cfg.Arbiter.Etcd != nil {
 		must.OK(p.T, n.node.arb.Close())
 	}
 	n.stop(p.T)
@@ -512,56 +512,56 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// awayArbiter can be made unreachable.
-type awayArbiter struct {
+// awayWitness can be made unreachable.
+type awayWitness struct {
 	*witness.File
 	away atomic.Bool
 }
 
-func (c *awayArbiter) Get(ctx context.Context, name string) (witness.Record, error) {
+func (c *awayWitness) Get(ctx context.Context, name string) (witness.Record, error) {
 	if c.away.Load() {
 		return witness.Record{}, errors.New("no route to the arbiter")
 	}
 	return c.File.Get(ctx, name)
 }
 
-func (c *awayArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
+func (c *awayWitness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	if c.away.Load() {
 		return witness.Record{}, witness.ErrUnknown
 	}
 	return c.File.Swap(ctx, prev, next)
 }
 
-func (c *awayArbiter) ReadSite(ctx context.Context) ([]byte, error) {
+func (c *awayWitness) ReadSite(ctx context.Context) ([]byte, error) {
 	if c.away.Load() {
 		return nil, errors.New("no route to the arbiter")
 	}
 	return c.File.ReadSite(ctx)
 }
 
-func (c *awayArbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
+func (c *awayWitness) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
 	if c.away.Load() {
 		return nil, witness.ErrUnknown
 	}
 	return c.File.SwapSite(ctx, prev, next)
 }
 
-func (c *awayArbiter) ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error) {
+func (c *awayWitness) ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error) {
 	if c.away.Load() {
 		return nil, errors.New("no route to the arbiter")
 	}
 	return c.File.ExchangeSigns(ctx, from, to, sign)
 }
 
-// TestArbiterAway: a host that has lost the other host blocks the VM's output until it has won the
+// TestWitnessAway: a host that has lost the other host blocks the VM's output until it has won the
 // ownership record.
-func TestArbiterAway(t *testing.T) {
+func TestWitnessAway(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	arb := &awayArbiter{File: file}
-	p.arbiter = arb
+	arb := &awayWitness{File: file}
+	p.witness = arb
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")

@@ -43,7 +43,7 @@ func (p *testPair) startEtcd() *etcd.Cluster {
 			p.T.Error(err)
 		}
 	})
-	p.ArbiterYAML = fmt.Sprintf("{etcd: {endpoints: [%q], timeout: 2s}}", c.Endpoints()[0])
+	p.WitnessYAML = fmt.Sprintf("{etcd: {endpoints: [%q], timeout: 2s}}", c.Endpoints()[0])
 	return c
 }
 

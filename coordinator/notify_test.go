@@ -85,10 +85,10 @@ func TestEachOutageIsReported(t *testing.T) {
 	t.Parallel()
 	type outage struct {
 		*testPair
-		run     func(names ...string)
-		witness *etcd.Cluster
-		await   func(kind string)
-		forget  func() // all messages so far, except the takeover's
+		run    func(names ...string)
+		etcd   *etcd.Cluster
+		await  func(kind string)
+		forget func() // all messages so far, except the takeover's
 	}
 	leaveDown := func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("a") }
 	for name, c := range map[string]struct {
@@ -101,11 +101,11 @@ func TestEachOutageIsReported(t *testing.T) {
 		"only the other host returns": {cause: func(p outage) { p.cutPower("a", "b"); p.run("a") },
 			event: "booted", reason: "g booted from its disks on host a"},
 		"the witness is away as well": {cause: func(p outage) {
-			must.OK(p.T, p.witness.Kill(0))
+			must.OK(p.T, p.etcd.Kill(0))
 			p.cutPower("a", "b")
 			p.run("a", "b")
 			p.await(string(notify.NotServed))
-			must.OK(p.T, p.witness.Restart(0))
+			must.OK(p.T, p.etcd.Restart(0))
 		}, event: "booted", reason: "It was down for"},
 		"the only host dies and returns": {cause: func(p outage) { p.crash("a"); p.awaitState("b", "solo", "speaker"); p.crash("b"); p.run("b") },
 			event: "booted", reason: "g started on host b, because it had gone down with host b."},
@@ -156,7 +156,7 @@ func TestEachOutageIsReported(t *testing.T) {
 			p.bare, p.PairYAML = true, fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
 			p.VMYAML = ", on_crash: reboot"
 			if strings.Contains(name, "witness") {
-				p.witness = p.startEtcd()
+				p.etcd = p.startEtcd()
 			}
 			p.await = func(kind string) { must.Come(t, "the message "+kind, func() bool { return len(find(kind)) > 0 }) }
 			p.forget = func() {

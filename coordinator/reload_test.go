@@ -285,15 +285,15 @@ func TestReloadKeepsTheLastCopy(t *testing.T) {
 	}
 }
 
-// TestReloadNeedsTheArbiter: without the ownership record, a new driver would cut a running VM off
+// TestReloadNeedsTheWitness: without the ownership record, a new driver would cut a running VM off
 // from its clients.
-func TestReloadNeedsTheArbiter(t *testing.T) {
+func TestReloadNeedsTheWitness(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	away := &awayArbiter{File: file}
-	p.arbiter = away
+	away := &awayWitness{File: file}
+	p.witness = away
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
 	away.away.Store(true)

@@ -102,7 +102,7 @@ func TestOldSettingsAndALateWitness(t *testing.T) {
 	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
 	late := &lateWitness{File: file}
-	p.arbiter = late
+	p.witness = late
 	p.start("a")
 	p.await("a", "the wait", func(s api.PairStatus) bool {
 		return s.VM != nil || strings.Contains(s.Reason, "waits for its settings from the witness")

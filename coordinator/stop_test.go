@@ -84,13 +84,13 @@ func TestStopWithGuests(t *testing.T) {
 	p.awaitState(third, "stopped", "none")
 }
 
-// silentArbiter does not answer while it is away.
-type silentArbiter struct {
+// silentWitness does not answer while it is away.
+type silentWitness struct {
 	*witness.File
 	away chan struct{} // closed: it is
 }
 
-func (a *silentArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
+func (a *silentWitness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	select {
 	case <-a.away:
 		return witness.Record{}, errors.New("no member answers")
@@ -99,25 +99,25 @@ func (a *silentArbiter) Swap(ctx context.Context, prev, next witness.Record) (wi
 	}
 }
 
-// TestStopWithoutArbiter: a restart of colod on the host of a protected primary keeps the VM
+// TestStopWithoutWitness: a restart of colod on the host of a protected primary keeps the VM
 // reachable while the witness does not answer, because the secondary's host gives its copy up
 // first. It does not matter whether a write may be under way, or whether the other host reaches the
 // witness.
-func TestStopWithoutArbiter(t *testing.T) {
+func TestStopWithoutWitness(t *testing.T) {
 	t.Parallel()
 	for _, everywhere := range []bool{true, false} {
 		t.Run(fmt.Sprintf("everywhere %t", everywhere), func(t *testing.T) {
 			p := newTestPair(t)
 			file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 			must.OK(t, err)
-			unknown := &awayArbiter{File: file}
-			failing := &silentArbiter{file, make(chan struct{})}
-			if p.arbiter = unknown; !everywhere {
-				p.arbiter = failing
+			unknown := &awayWitness{File: file}
+			failing := &silentWitness{file, make(chan struct{})}
+			if p.witness = unknown; !everywhere {
+				p.witness = failing
 			}
 			a := p.start("a")
 			if !everywhere {
-				p.arbiter = nil
+				p.witness = nil
 			}
 			b := p.start("b")
 			p.protected("a", "b")
@@ -152,15 +152,15 @@ func TestStopWithoutArbiter(t *testing.T) {
 	}
 }
 
-// TestSecondaryStopsWithoutArbiter: stopping colod on the secondary's host does no harm, even while
+// TestSecondaryStopsWithoutWitness: stopping colod on the secondary's host does no harm, even while
 // the witness is unreachable. The VM runs unprotected, and is protected again when both are back.
-func TestSecondaryStopsWithoutArbiter(t *testing.T) {
+func TestSecondaryStopsWithoutWitness(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	arb := &awayArbiter{File: file}
-	p.arbiter = arb
+	arb := &awayWitness{File: file}
+	p.witness = arb
 	p.start("a")
 	b := p.start("b")
 	p.protected("a", "b")

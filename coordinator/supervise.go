@@ -32,7 +32,7 @@ func (d *Daemon) superviseHost() {
 			return supervise.Certain(errors.New("there are none over UDP, so the loss of a host is noticed later: see the log for the cause, then restart colod"))
 		})
 	}
-	d.superviseArbiter()
+	d.superviseWitness()
 	d.sup.Check(supervise.PartListen, lookEvery, 5*time.Second, 2, d.checkListen)
 	d.sup.Check(supervise.PartStateDir, lookEvery, 5*time.Second, 2, d.checkStateDir)
 	d.sup.Check("run_dir", lookEvery, 5*time.Second, 2, func(context.Context) error { return checkWritable(d.cfg.RunDir, "start a VM or a secondary") })

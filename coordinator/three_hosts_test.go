@@ -239,8 +239,8 @@ func TestForce(t *testing.T) {
 	p.bare = true
 	file, err := witness.OpenFile(filepath.Join(p.Dir, "arbiter"))
 	must.OK(t, err)
-	arb := &awayArbiter{File: file}
-	p.arbiter = arb
+	arb := &awayWitness{File: file}
+	p.witness = arb
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")

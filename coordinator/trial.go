@@ -26,7 +26,7 @@ import (
 // newTrial gives package trial what it needs of this host.
 func (d *Daemon) newTrial() *trial.Node {
 	return trial.New(trial.Options{
-		Config: d.cfg, Version: d.opt.Version, Log: d.log, Identity: d.id, Arbiter: d.arb,
+		Config: d.cfg, Version: d.opt.Version, Log: d.log, Identity: d.id, Witness: d.arb,
 		Pairs: func() []config.Pair { return d.roster.Applied().Pairs },
 		// Hosts that share no VM find each other in the registry, some time after their start.
 		Self: d.roster.Self, Partner: d.trialPartner, Wait: 2*registryEvery + 5*time.Second,

@@ -26,8 +26,8 @@ import (
 	"colod/internal/util/sparse"
 )
 
-// gatedArbiter is a host's way to the witness. It can hold a restart before one of its swaps.
-type gatedArbiter struct {
+// gatedWitness is a host's way to the witness. It can hold a restart before one of its swaps.
+type gatedWitness struct {
 	*witness.File
 	away     *atomic.Bool // for all hosts
 	refuses  atomic.Pointer[func(prev, next witness.Record) bool]
@@ -38,7 +38,7 @@ type gatedArbiter struct {
 
 var errGated = errors.New("no route to the witness")
 
-func (g *gatedArbiter) Get(ctx context.Context, name string) (witness.Record, error) {
+func (g *gatedWitness) Get(ctx context.Context, name string) (witness.Record, error) {
 	if g.away.Load() || g.swallows.Load() && g.refused.Load() {
 		g.missed.Add(1)
 		return witness.Record{}, errGated
@@ -46,7 +46,7 @@ func (g *gatedArbiter) Get(ctx context.Context, name string) (witness.Record, er
 	return g.File.Get(ctx, name)
 }
 
-func (g *gatedArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
+func (g *gatedWitness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	if refuses := g.refuses.Load(); g.away.Load() || refuses != nil && (*refuses)(prev, next) {
 		if g.swallows.Load() && !g.away.Load() {
 			_, _ = g.File.Swap(ctx, prev, next)
@@ -60,7 +60,7 @@ func (g *gatedArbiter) Swap(ctx context.Context, prev, next witness.Record) (wit
 // restarting is a VM on host a, whose restart a test interrupts.
 type restarting struct {
 	*testPair
-	gates map[string]*gatedArbiter
+	gates map[string]*gatedWitness
 	away  atomic.Bool
 	first *platformtest.QEMU
 	done  chan error // the outcome of the command
@@ -79,7 +79,7 @@ const (
 
 func newRestarting(t *testing.T, kind string) *restarting {
 	t.Helper()
-	r := &restarting{testPair: newTestPair(t), gates: map[string]*gatedArbiter{}, done: make(chan error, 1), starter: "a"}
+	r := &restarting{testPair: newTestPair(t), gates: map[string]*gatedWitness{}, done: make(chan error, 1), starter: "a"}
 	r.bare, r.PairYAML = true, kind
 	if kind == diskVM {
 		must.OK(t, os.WriteFile(r.image(), bytes.Repeat([]byte("n"), imageSize), 0o600))
@@ -87,7 +87,7 @@ func newRestarting(t *testing.T, kind string) *restarting {
 	for _, host := range []string{"a", "b"} {
 		file, err := witness.OpenFile(filepath.Join(r.Dir, "arbiter"))
 		must.OK(t, err)
-		r.gates[host] = &gatedArbiter{File: file, away: &r.away}
+		r.gates[host] = &gatedWitness{File: file, away: &r.away}
 		r.boot(host)
 	}
 	if kind != protectedVM {
@@ -109,7 +109,7 @@ func (r *restarting) readDisk() string {
 }
 
 func (r *restarting) boot(host string) {
-	r.arbiter = r.gates[host]
+	r.witness = r.gates[host]
 	r.start(host)
 }
 

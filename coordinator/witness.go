@@ -31,14 +31,14 @@ import (
 // address. colod witness accept gives a new witness an identity of the same lineage as its
 // predecessor's, with a higher rank.
 
-// keptArbiter is the file in state_dir that holds the witness's identity. It is not called
+// keptWitness is the file in state_dir that holds the witness's identity. It is not called
 // "arbiter", because state_dir may have a directory of ownership records with that name.
-const keptArbiter = "arbiter.id"
+const keptWitness = "arbiter.id"
 
-// openArbiter opens the witness that the configuration names. An unreachable etcd is no error. The
+// openWitness opens the witness that the configuration names. An unreachable etcd is no error. The
 // daemon adopts the VMs that run on this host meanwhile, and reads their ownership records as soon
 // as etcd is back.
-func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (roster.Witness, error) {
+func openWitness(ctx context.Context, cfg *config.Config, log zerolog.Logger, doubt func(error)) (roster.Witness, error) {
 	kept := repairKept(cfg, log)
 	if f := cfg.Arbiter.File; f != nil {
 		a, err := witness.OpenFile(f.Path)
@@ -61,7 +61,7 @@ func openArbiter(ctx context.Context, cfg *config.Config, log zerolog.Logger, do
 // before colod witness accept. A missing file is not restored, because an administrator removes the
 // file to change to another witness.
 func repairKept(cfg *config.Config, log zerolog.Logger) witness.Kept {
-	path := filepath.Join(cfg.StateDir, keptArbiter)
+	path := filepath.Join(cfg.StateDir, keptWitness)
 	kept := witness.Kept(path)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -78,9 +78,9 @@ func repairKept(cfg *config.Config, log zerolog.Logger) witness.Kept {
 	for _, note := range notes {
 		// Take the identity of a successor of the witness. If no identity is known, take that from
 		// the record of any VM that is still configured.
-		isHeir := witnessmove.IsSameLineage(id, note.Arbiter) && witnessmove.RankInLineage(note.Arbiter) > witnessmove.RankInLineage(id)
+		isHeir := witnessmove.IsSameLineage(id, note.Witness) && witnessmove.RankInLineage(note.Witness) > witnessmove.RankInLineage(id)
 		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
-			id = note.Arbiter
+			id = note.Witness
 		}
 	}
 	if id == stored && id != "" {
@@ -97,8 +97,8 @@ func repairKept(cfg *config.Config, log zerolog.Logger) witness.Kept {
 	return kept
 }
 
-// arbiterRetry is the pause between two checks of a witness that has failed.
-const arbiterRetry = 500 * time.Millisecond
+// witnessRetry is the pause between two checks of a witness that has failed.
+const witnessRetry = 500 * time.Millisecond
 
 // CheckWitness returns why the witness would not accept a takeover by this host now.
 func (d *Daemon) CheckWitness(ctx context.Context) error {
@@ -110,17 +110,17 @@ func (d *Daemon) CheckWitness(ctx context.Context) error {
 	return d.checkSameWitness()
 }
 
-// doubtArbiter makes any failed request to the witness count for the witness's verdict, until a
+// doubtWitness makes any failed request to the witness count for the witness's verdict, until a
 // check succeeds.
-func (d *Daemon) doubtArbiter(err error) { d.sup.Recheck(supervise.PartArbiter, err) }
+func (d *Daemon) doubtWitness(err error) { d.sup.Recheck(supervise.PartWitness, err) }
 
-// superviseArbiter checks regularly that the witness is ready for a takeover. It also checks those
+// superviseWitness checks regularly that the witness is ready for a takeover. It also checks those
 // parts of the witness that could fail unnoticed.
-func (d *Daemon) superviseArbiter() {
+func (d *Daemon) superviseWitness() {
 	limit := d.cfg.Arbiter.Limit()
 	var firstFailure time.Time // of the checks that have failed in a row
 	d.sup.Add(supervise.Part{
-		Name: supervise.PartArbiter, Every: lookEvery, Retry: min(lookEvery, arbiterRetry), Limit: limit + time.Second, FailAfter: 2,
+		Name: supervise.PartWitness, Every: lookEvery, Retry: min(lookEvery, witnessRetry), Limit: limit + time.Second, FailAfter: 2,
 		Check: func(ctx context.Context) error {
 			began := time.Now()
 			err := d.CheckWitness(ctx)
@@ -143,10 +143,10 @@ func (d *Daemon) superviseArbiter() {
 		},
 	})
 	for _, p := range d.arb.Parts() {
-		d.sup.Check(supervise.PartArbiter+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
+		d.sup.Check(supervise.PartWitness+"/"+p.Name, 15*time.Second, limit+time.Second, 2, p.Check)
 	}
 	if d.cfg.Arbiter.Etcd != nil {
-		d.sup.Check(supervise.PartArbiter+"/place", 15*time.Second, 30*time.Second, 1, d.checkWitnessPlace)
+		d.sup.Check(supervise.PartWitness+"/place", 15*time.Second, 30*time.Second, 1, d.checkWitnessPlace)
 	}
 }
 

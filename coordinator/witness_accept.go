@@ -25,7 +25,7 @@ var errNoEtcd = errors.New("the witness of this host is not etcd")
 // AcceptWitness makes all hosts of the site use the etcd that now answers at the configured
 // endpoints.
 func (d *Daemon) AcceptWitness(ctx context.Context, target witnessmove.Site, force bool) (api.WitnessAnswer, error) {
-	a, ok := d.arb.(*etcd.Arbiter)
+	a, ok := d.arb.(*etcd.Witness)
 	if !ok {
 		return api.WitnessAnswer{}, errNoEtcd
 	}
@@ -41,7 +41,7 @@ func (d *Daemon) AcceptWitness(ctx context.Context, target witnessmove.Site, for
 // AnswerWitness returns what this host knows of its witness. If move is not nil, the host first
 // changes to the witness or the address that move names.
 func (d *Daemon) AnswerWitness(ctx context.Context, move *witnessmove.Move) (witnessmove.Report, error) {
-	a, ok := d.arb.(*etcd.Arbiter)
+	a, ok := d.arb.(*etcd.Witness)
 	if !ok {
 		return witnessmove.Report{}, errNoEtcd
 	}
@@ -70,11 +70,11 @@ func (d *Daemon) AnswerWitness(ctx context.Context, move *witnessmove.Move) (wit
 	if err != nil {
 		return witnessmove.Report{}, err
 	}
-	if before.Arbiter != move.To {
-		d.log.Warn().Str("former", before.Arbiter).Str("identity", move.To).Msg("this host has left its witness for a new one")
+	if before.Witness != move.To {
+		d.log.Warn().Str("former", before.Witness).Str("identity", move.To).Msg("this host has left its witness for a new one")
 	}
 	for _, drv := range d.roster.Drivers() {
-		drv.AnnounceArbiter()
+		drv.AnnounceWitness()
 	}
 	d.WakeRegistry()
 	return d.reportRecords(a)
@@ -83,8 +83,8 @@ func (d *Daemon) AnswerWitness(ctx context.Context, move *witnessmove.Move) (wit
 // reportRecords collects the newest ownership record that this host knows of each VM. It uses the
 // records that this run of colod has seen, and the saved records. Those cover the VMs that have had
 // no driver, or no answer from the witness, in this run.
-func (d *Daemon) reportRecords(a *etcd.Arbiter) (witnessmove.Report, error) {
-	report := witnessmove.Report{Arbiter: a.ID(), Peers: d.peers.Names()}
+func (d *Daemon) reportRecords(a *etcd.Witness) (witnessmove.Report, error) {
+	report := witnessmove.Report{Witness: a.ID(), Peers: d.peers.Names()}
 	if e := site.FollowWitness(d.cfg).Arbiter.Etcd; e != nil {
 		report.Endpoint = e.Endpoints[0]
 	}
@@ -106,7 +106,7 @@ func (d *Daemon) reportRecords(a *etcd.Arbiter) (witnessmove.Report, error) {
 	}
 	for _, note := range saved {
 		// Only records from this witness, its predecessors and its successors count.
-		if witnessmove.IsSameLineage(note.Arbiter, report.Arbiter) {
+		if witnessmove.IsSameLineage(note.Witness, report.Witness) {
 			add(note.Record)
 		}
 	}

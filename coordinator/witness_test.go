@@ -16,7 +16,7 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/site/witnessmove"
 	"colod/coordinator/witness"
-	arbiteretcd "colod/coordinator/witness/etcd"
+	witnessetcd "colod/coordinator/witness/etcd"
 	"colod/deploy/lab/etcd"
 	"colod/internal/test/must"
 )
@@ -109,7 +109,7 @@ func (p *witnessPair) expectRecord(want witness.Record) {
 		}
 		p.await(name, "a witness that is ready", func(s api.PairStatus) bool {
 			return s.Generation == want.Generation && len(n.node.roster.Driver("g").Strangers()) == 0 &&
-				slices.ContainsFunc(n.node.Status().Supervision, func(s api.SupervisedPart) bool { return s.Part == supervise.PartArbiter && s.State == "ok" })
+				slices.ContainsFunc(n.node.Status().Supervision, func(s api.SupervisedPart) bool { return s.Part == supervise.PartWitness && s.State == "ok" })
 		})
 	}
 }
@@ -138,7 +138,7 @@ func TestReplaceWitness(t *testing.T) {
 	p.mustRefuse("a", true, "not empty")
 	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
-	if _, err := p.nodes["b"].node.arb.Get(t.Context(), "g"); !errors.As(err, new(*arbiteretcd.OtherClusterError)) {
+	if _, err := p.nodes["b"].node.arb.Get(t.Context(), "g"); !errors.As(err, new(*witnessetcd.OtherClusterError)) {
 		t.Errorf("read from the old witness: %v", err)
 	}
 	p.swapWitness("old", "new")
@@ -174,7 +174,7 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 	p.await("b", "the deletion", func(s api.PairStatus) bool { return s.Generation == before.Generation })
 	for step, moved := range [][]string{nil, {"b"}, {"a", "b"}} {
 		p.swapWitness("old"+string(rune('0'+step)), "")
-		arb := p.nodes["a"].node.arb.(*arbiteretcd.Arbiter)
+		arb := p.nodes["a"].node.arb.(*witnessetcd.Witness)
 		c, err := arb.Inspect(t.Context())
 		must.OK(t, err)
 		must.OK(t, errors.Join(c.Reserve(t.Context(), witnessmove.MakeHeir(arb.ID())), c.Close()))
@@ -261,7 +261,7 @@ func TestReturningHostStillRuns(t *testing.T) {
 	p.swapWitness("old", "")
 
 	// This is what host a writes when it is forced to accept the witness, and to start the VM.
-	arb := p.nodes["b"].node.arb.(*arbiteretcd.Arbiter)
+	arb := p.nodes["b"].node.arb.(*witnessetcd.Witness)
 	c, err := arb.Inspect(t.Context())
 	must.OK(t, err)
 	must.OK(t, c.Reserve(t.Context(), witnessmove.MakeHeir(arb.ID())))
@@ -299,9 +299,9 @@ func TestNewHostAndNewWitness(t *testing.T) {
 	}
 }
 
-// TestStopOutlivesArbiter: the hosts are moved by hand to an empty witness, and only host b has
+// TestStopOutlivesWitness: the hosts are moved by hand to an empty witness, and only host b has
 // seen that the VM was shut down.
-func TestStopOutlivesArbiter(t *testing.T) {
+func TestStopOutlivesWitness(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
@@ -317,7 +317,7 @@ func TestStopOutlivesArbiter(t *testing.T) {
 	p.nodes["b"].stop(t)
 	must.OK(t, os.RemoveAll(filepath.Join(p.Dir, "arbiter")))
 	for _, n := range p.nodes {
-		must.OK(t, os.Remove(filepath.Join(n.cfg.StateDir, keptArbiter)))
+		must.OK(t, os.Remove(filepath.Join(n.cfg.StateDir, keptWitness)))
 	}
 	for range 2 { // a restart must not attribute the note to the new witness
 		p.nodes["a"].stop(t)

@@ -55,7 +55,7 @@ func TestTakesOffer(t *testing.T) {
 		}
 	}
 
-	daemon := h.arbiter(t, r.Endpoint())
+	daemon := h.witness(t, r.Endpoint())
 	for _, value := range []string{certs.RenewalAsked, "[]"} {
 		_, err = client.Put(t.Context(), certs.RenewalKey("/colod", "b"), value)
 		must.OK(t, err)
@@ -75,7 +75,7 @@ func TestTakesSuccessor(t *testing.T) {
 	must.OK(t, err)
 	token, err := s.token()
 	must.OK(t, err)
-	former := h.arbiter(t, r.Endpoint())
+	former := h.witness(t, r.Endpoint())
 	_, err = former.Swap(t.Context(), witness.Record{}, record(1))
 	must.OK(t, err)
 
@@ -104,7 +104,7 @@ func TestTakesSuccessor(t *testing.T) {
 	must.OK(t, err)
 	must.OK(t, errors.Join(next.Save(at("ca.pem"), at("ca.key")), host.Save(at("b.pem"), at("b.key"))))
 	h.files = etcd.TLS{CA: at("ca.pem"), Cert: at("b.pem"), Key: at("b.key")}
-	if got, err := h.arbiter(t, r.Endpoint()).Get(t.Context(), "guest1"); err != nil || got.Generation != 1 {
+	if got, err := h.witness(t, r.Endpoint()).Get(t.Context(), "guest1"); err != nil || got.Generation != 1 {
 		t.Fatalf("with the new authority: %v, %v", got, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // silence and a refusal are the same here
@@ -144,7 +144,7 @@ func TestNoBackupOfOwnKeys(t *testing.T) {
 		}
 	}
 	checkBackups(0)
-	_, err = h.arbiter(t, r.Endpoint()).Swap(t.Context(), witness.Record{}, record(1))
+	_, err = h.witness(t, r.Endpoint()).Swap(t.Context(), witness.Record{}, record(1))
 	must.OK(t, err)
 	checkBackups(1)
 }

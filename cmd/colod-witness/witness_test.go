@@ -126,7 +126,7 @@ func (h *hosts) start(t *testing.T, args ...string) (r setup.Request, end func()
 	return r, end
 }
 
-func (h *hosts) arbiter(t *testing.T, endpoint string) *etcd.Arbiter {
+func (h *hosts) witness(t *testing.T, endpoint string) *etcd.Witness {
 	t.Helper()
 	a, err := etcd.Open(t.Context(), etcd.Config{Endpoints: []string{endpoint}, TLS: h.files, Timeout: time.Minute})
 	must.OK(t, err)
@@ -163,17 +163,17 @@ func TestTwoGroups(t *testing.T) {
 	if r1.Endpoint() == r2.Endpoint() {
 		t.Fatalf("both use %s", r1.Endpoint())
 	}
-	a := one.arbiter(t, r1.Endpoint())
+	a := one.witness(t, r1.Endpoint())
 	if _, err := a.Swap(t.Context(), witness.Record{}, record(1)); err != nil {
 		t.Fatal(err)
 	}
 	must.OK(t, errors.Join(a.RegisterNode(t.Context(), registry.Node{Name: "b"}), a.Ready(t.Context(), "guest1")))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // silence and a refusal are the same here
 	defer cancel()
-	if got, err := two.arbiter(t, r1.Endpoint()).Get(ctx, "guest1"); err == nil {
+	if got, err := two.witness(t, r1.Endpoint()).Get(ctx, "guest1"); err == nil {
 		t.Errorf("another group reads %v", got)
 	}
-	if got, err := two.arbiter(t, r2.Endpoint()).Get(t.Context(), "guest1"); err != nil || got.Generation != 0 {
+	if got, err := two.witness(t, r2.Endpoint()).Get(t.Context(), "guest1"); err != nil || got.Generation != 0 {
 		t.Errorf("the other group has %v, %v", got, err)
 	}
 	now := statusOf(t, dir)
@@ -287,7 +287,7 @@ func TestFiles(t *testing.T) {
 			_, err := run(ctx, args...)
 			ended <- err
 		}()
-		a := h.arbiter(t, "https://127.0.0.1:"+port)
+		a := h.witness(t, "https://127.0.0.1:"+port)
 		for identity, err = a.Identity(t.Context()); err != nil; identity, err = a.Identity(t.Context()) {
 			select {
 			case err := <-ended:
@@ -326,7 +326,7 @@ func backup(t *testing.T, dir string, h *hosts, r setup.Request) {
 	s, err := choose(dir, "a")
 	must.OK(t, err)
 	_, end := h.start(t, "run", "a", "--dir", dir)
-	a := h.arbiter(t, r.Endpoint())
+	a := h.witness(t, r.Endpoint())
 	id, err := a.Identity(t.Context())
 	must.OK(t, err)
 	var all []saved
@@ -354,7 +354,7 @@ func backup(t *testing.T, dir string, h *hosts, r setup.Request) {
 	if got, err := a.Get(t.Context(), "guest1"); err != nil || got != record(1) {
 		t.Errorf("after a restore: %v, %v", got, err)
 	}
-	if now, err := h.arbiter(t, r.Endpoint()).Identity(t.Context()); err != nil || now != id {
+	if now, err := h.witness(t, r.Endpoint()).Identity(t.Context()); err != nil || now != id {
 		t.Errorf("after a restore it is another cluster: %s, not %s: %v", now, id, err)
 	}
 }

@@ -40,9 +40,9 @@ func change(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
-// TestFileArbiterOfSeveralHosts: with a directory on each host both could become primary; somebody
+// TestFileWitnessOfSeveralHosts: with a directory on each host both could become primary; somebody
 // has to say that it is one.
-func TestFileArbiterOfSeveralHosts(t *testing.T) {
+func TestFileWitnessOfSeveralHosts(t *testing.T) {
 	const says = `x.yaml:5:11: arbiter.file: the hosts of guest1 are different machines, 198.51.100.1 and 198.51.100.2; ` +
 		`if each host has its own /var/lib/colod/arbiter, both hosts could become primary; use etcd`
 	for _, c := range []struct {

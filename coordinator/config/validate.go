@@ -102,7 +102,7 @@ func validate(c *Config, d *decoder) {
 	ck.reports(c.Reports)
 	ck.notify(&c.Notify)
 	ck.backup(c.Backup)
-	ck.arbiter(c.Arbiter)
+	ck.witness(c.Arbiter)
 	if len(c.Domain) > 64 || strings.ContainsAny(c.Domain, "\n\t\x00") {
 		ck.bad("domain", fmt.Sprintf("%q is not the name of a failure domain", c.Domain), "use a word such as rack1, at most 64 characters")
 	}
@@ -154,7 +154,7 @@ func (ck checker) heartbeat(h Heartbeat) {
 	}
 }
 
-func (ck checker) arbiter(a Arbiter) {
+func (ck checker) witness(a Arbiter) {
 	if !ck.has("arbiter") {
 		return
 	}

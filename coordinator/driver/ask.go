@@ -63,9 +63,9 @@ func (d *Driver) askIf(ctx context.Context, a pair.Ask, may func() error) error 
 		// An empty job is done when all jobs before it are. The timeout of a request to the witness
 		// also serves as the limit of these waits.
 		if d.hasDeadQEMU() {
-			_ = d.workers.qemu.queue(func() {}).await(d.arbiterLimit)
+			_ = d.workers.qemu.queue(func() {}).await(d.witnessLimit)
 		}
-		_ = d.workers.disk.queue(func() {}).await(d.arbiterLimit)
+		_ = d.workers.disk.queue(func() {}).await(d.witnessLimit)
 		// Tell the pair machine whether the images here are current. They may have just been
 		// replaced.
 		d.tellWorth(d.LastRecord())

@@ -105,7 +105,7 @@ func (d *Driver) checkStall(blocked time.Duration) string {
 // isTakeoverUseless reports whether the witness is not ready, or the other host's disks stall too.
 // It is then of no use to detect a disk that hangs.
 func (d *Driver) isTakeoverUseless(s *protection) bool {
-	witness := d.supervisor.Sample().Arbiter
+	witness := d.supervisor.Sample().Witness
 	return witness != nil && !witness.Ready || s.disks.IsStallShared()
 }
 

@@ -12,7 +12,7 @@
 //
 //   - qemu.go launches, adopts and ends QEMU, and handle.go watches the running process.
 //   - path.go steers the data path, which holds and releases the VM's output.
-//   - arbiter.go reads and changes the ownership record at the witness.
+//   - witness.go reads and changes the ownership record at the witness.
 //   - checkpoint_*.go time the checkpoints. checkpoint_early.go says how these files relate.
 //   - nodes.go chooses the host of a new secondary.
 //   - ask.go takes requests, view.go reports the status, and rest.go ends the driver.
@@ -90,8 +90,8 @@ type Driver struct {
 	publish  func(e api.Event, routine bool)
 	audit    *audit.Log
 
-	arbiter      witness.Arbiter
-	arbiterLimit time.Duration // the timeout of one request to the witness
+	witness      witness.Witness
+	witnessLimit time.Duration // the timeout of one request to the witness
 
 	ctx      context.Context // ends with the driver
 	cancel   context.CancelFunc
@@ -173,7 +173,7 @@ type Options struct {
 	Pair     *config.Pair
 	Node     *config.Config
 	Platform platform.Platform
-	Arbiter  witness.Arbiter
+	Witness  witness.Witness
 	Identity *certs.Identity
 	Network  Network
 	Boot     uint64 // number of this run of colod
@@ -199,7 +199,7 @@ func New(o Options) (*Driver, error) {
 		cfg: cfg, node: self.Node, dir: platform.VMDir(self.RunDir, cfg.Name), domain: self.Domain,
 		state:    filepath.Join(self.StateDir, "pairs", cfg.Name),
 		stateDir: self.StateDir,
-		platform: plat, arbiter: o.Arbiter, arbiterLimit: self.Arbiter.Limit(), network: o.Network, audit: o.Audit,
+		platform: plat, witness: o.Witness, witnessLimit: self.Arbiter.Limit(), network: o.Network, audit: o.Audit,
 		log: o.Log.With().Str("pair", cfg.Name).Logger(), publish: o.Publish,
 		loop: newLoop(), requests: newRequests(), outside: o.Outside, identifyVM: o.VMIdentity, isNightly: o.IsNightly,
 	}
@@ -307,7 +307,7 @@ func (d *Driver) step(ev pair.Event) {
 		d.act(a)
 	}
 	// Save the newest ownership record, for the next run of colod.
-	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Arbiter())
+	d.notes.Keep(d.loop.machine.Record(), d.loop.machine.Witness())
 }
 
 // act carries out one action, on the loop. Nothing here waits for QEMU, the network or the other

@@ -8,16 +8,16 @@ import (
 	"colod/coordinator/witness"
 )
 
-// TestArbiterRestored: the witness is set back to a record that names another host, and colod is
+// TestWitnessRestored: the witness is set back to a record that names another host, and colod is
 // restarted. The VM keeps running.
-func TestArbiterRestored(t *testing.T) {
+func TestWitnessRestored(t *testing.T) {
 	p := newTestPair(t)
 	dir := t.TempDir()
 	file, err := witness.OpenFile(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.arbiter = file
+	p.witness = file
 	old := witness.Record{Pair: "g", Generation: 1, Primary: "b", Secondary: "a"}
 	if _, err := file.Swap(t.Context(), witness.Record{}, old); err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ type notesOptions struct {
 	Log     zerolog.Logger
 	Save    func(func())     // runs the jobs that write to the host's disk, one after the other
 	Post    func(pair.Event) // sends an event to the pair machine
-	Arbiter func() string    // identity of the witness that holds the record
+	Witness func() string    // identity of the witness that holds the record
 }
 
 // notes are the notes of one VM. Its methods are called on the pair machine's goroutine, unless
@@ -76,14 +76,14 @@ func (n *notes) file(name string) string { return filepath.Join(n.Dir, name) }
 // restored from an older backup is noticed.
 func (n *notes) Newest(r witness.Record) {
 	if r != n.newest.Record {
-		n.Keep(r, n.Arbiter())
+		n.Keep(r, n.Witness())
 	}
 }
 
-// Keep is Newest for a record from the witness with the identity arbiterID. "" means that no
+// Keep is Newest for a record from the witness with the identity witnessID. "" means that no
 // witness has answered yet, and the note keeps the identity that it has.
-func (n *notes) Keep(r witness.Record, arbiterID string) {
-	now := pair.Newest{Record: r, Arbiter: cmp.Or(arbiterID, n.newest.Arbiter), Named: n.newest.Named && r == n.newest.Record}
+func (n *notes) Keep(r witness.Record, witnessID string) {
+	now := pair.Newest{Record: r, Witness: cmp.Or(witnessID, n.newest.Witness), Named: n.newest.Named && r == n.newest.Record}
 	if now != n.newest && r.Exists() {
 		n.newest = now
 		n.Save(func() { n.writeNewest(now) })

@@ -22,7 +22,7 @@ type notingHost struct {
 func newNotingHost(t *testing.T) *notingHost {
 	h := new(notingHost)
 	h.notes, _ = openNotes(notesOptions{
-		Dir: t.TempDir(), Log: zerolog.Nop(), Arbiter: func() string { return "x" },
+		Dir: t.TempDir(), Log: zerolog.Nop(), Witness: func() string { return "x" },
 		Save: func(write func()) { h.waiting = append(h.waiting, write) },
 		Post: func(ev pair.Event) { h.posted = append(h.posted, ev) },
 	}, 1)
@@ -41,7 +41,7 @@ func (h *notingHost) restart() pair.Start {
 
 func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
 	h, alone := newNotingHost(t), witness.Record{Pair: "g", Generation: 5, Primary: "a"}
-	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Arbiter: "x"}) {
+	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Witness: "x"}) {
 		t.Errorf("the next colod knows %+v", h.restart().Last)
 	}
 	kept := h.Named(alone, witness.Record{Primary: "a", Secondary: "b"})

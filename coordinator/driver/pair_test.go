@@ -45,7 +45,7 @@ const patience = 30 * time.Second
 // driver to the other, and connections use the loopback device.
 type testPair struct {
 	*platformtest.Site
-	arbiter witness.Arbiter
+	witness witness.Witness
 	// of the configuration of sides that are started; nil: none
 	change func(*config.Pair)
 	wrap   func(platform.Platform) platform.Platform // likewise of their platform
@@ -87,7 +87,7 @@ func newTestPair(t *testing.T) *testPair {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { arb.Close() })
-	p.arbiter = arb
+	p.witness = arb
 	return p
 }
 
@@ -112,7 +112,7 @@ func (p *testPair) start(name string) *testSide {
 	}
 	made := make(chan struct{})
 	s.Driver, err = New(Options{
-		Pair: &cfg.Pairs[0], Node: cfg, Platform: plat, Arbiter: p.arbiter, Identity: id, Network: s, Boot: p.boots,
+		Pair: &cfg.Pairs[0], Node: cfg, Platform: plat, Witness: p.witness, Identity: id, Network: s, Boot: p.boots,
 		Log: zerolog.New(&s.log), Publish: func(api.Event, bool) {},
 		Audit:      audit.Open(filepath.Join(cfg.StateDir, "audit.log"), name, zerolog.Nop()),
 		VMIdentity: func() *vmid.VMIdentity { return nil }, IsNightly: func() bool { return false },

@@ -70,7 +70,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	}
 	var start pair.Start
 	d.notes, start = openNotes(notesOptions{
-		Dir: d.state, Log: d.log, Save: save, Post: d.post, Arbiter: func() string { return d.arbiter.ID() },
+		Dir: d.state, Log: d.log, Save: save, Post: d.post, Witness: func() string { return d.witness.ID() },
 	}, o.Boot)
 	return start
 }

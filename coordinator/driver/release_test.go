@@ -93,11 +93,11 @@ func TestAdoptionContinues(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.end(t)
-	rec, err := p.arbiter.Get(t.Context(), "g")
+	rec, err := p.witness.Get(t.Context(), "g")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.arbiter.Swap(t.Context(), rec, witness.Record{Pair: "g", Generation: rec.Generation + 1, Primary: "a"}); err != nil {
+	if _, err := p.witness.Swap(t.Context(), rec, witness.Record{Pair: "g", Generation: rec.Generation + 1, Primary: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a = a.restart()

@@ -142,7 +142,7 @@ func (d *Driver) close(open bool, before func() error) error {
 	d.loop.call(d.Sessions.end)
 	d.cancel()
 	d.workers.qemu.close()
-	d.workers.arbiter.close()
+	d.workers.witness.close()
 	d.workers.disk.close()
 	beforeErr := before()
 	h := d.qemu.Load()

@@ -40,7 +40,7 @@ func rollable(t *testing.T, changes ...func(*config.Pair)) (a *testSide, has fun
 			change(c)
 		}
 	}
-	p.arbiter = &awayArbiter{Arbiter: p.arbiter}
+	p.witness = &awayWitness{Witness: p.witness}
 	a = p.start("a")
 	a.awaitState("solo", "speaker")
 	l := a.disks.Layout()
@@ -219,33 +219,33 @@ func TestRollbackAfterRestart(t *testing.T) {
 	}
 }
 
-// awayArbiter is a witness that can be made unreachable.
-type awayArbiter struct {
-	witness.Arbiter
+// awayWitness is a witness that can be made unreachable.
+type awayWitness struct {
+	witness.Witness
 	away atomic.Bool
 }
 
 var errAway = errors.New("no member answers")
 
-func (a *awayArbiter) Get(ctx context.Context, pair string) (witness.Record, error) {
+func (a *awayWitness) Get(ctx context.Context, pair string) (witness.Record, error) {
 	if a.away.Load() {
 		return witness.Record{}, errAway
 	}
-	return a.Arbiter.Get(ctx, pair)
+	return a.Witness.Get(ctx, pair)
 }
 
-func (a *awayArbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
+func (a *awayWitness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	if a.away.Load() {
 		return witness.Record{}, errAway
 	}
-	return a.Arbiter.Swap(ctx, prev, next)
+	return a.Witness.Swap(ctx, prev, next)
 }
 
-func (a *awayArbiter) Ready(ctx context.Context, pairs ...string) error {
+func (a *awayWitness) Ready(ctx context.Context, pairs ...string) error {
 	if a.away.Load() {
 		return errAway
 	}
-	return a.Arbiter.Ready(ctx, pairs...)
+	return a.Witness.Ready(ctx, pairs...)
 }
 
 // TestRollbackTooLate: while the snapshot is copied the VM moves to another host, or the witness
@@ -268,7 +268,7 @@ func TestRollbackTooLate(t *testing.T) {
 		}
 	}
 	a, has := rollable(t)
-	arb := a.pair.arbiter.(*awayArbiter) //nolint:forcetypeassert // it is made by rollable
+	arb := a.pair.witness.(*awayWitness) //nolint:forcetypeassert // it is made by rollable
 	refused(a, has, func() { arb.away.Store(true) })
 	a.awaitState("solo", "speaker")
 	arb.away.Store(false)

@@ -36,12 +36,12 @@ func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 	if err := a.Ask(ctx, pair.Ask{Op: pair.OpStop}); err != nil {
 		t.Fatal(err)
 	}
-	rec, err := p.arbiter.Get(ctx, "g")
+	rec, err := p.witness.Get(ctx, "g")
 	if err != nil {
 		t.Fatal(err)
 	}
 	next := witness.Record{Pair: "g", Generation: rec.Generation + 1, Primary: "b"}
-	if _, err := p.arbiter.Swap(ctx, rec, next); err != nil {
+	if _, err := p.witness.Swap(ctx, rec, next); err != nil {
 		t.Fatal(err)
 	}
 	err = a.Ask(ctx, pair.Ask{Op: pair.OpStart})

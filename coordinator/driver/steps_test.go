@@ -26,15 +26,15 @@ func TestNoSecondaryIsNamedBeforeTheNotes(t *testing.T) {
 	p := newTestPair(t)
 	d := p.start("a")
 	d.awaitState("solo", "speaker")
-	before, err := p.arbiter.Get(t.Context(), "g")
+	before, err := p.witness.Get(t.Context(), "g")
 	must.OK(t, err)
 	release := make(chan struct{})
 	d.workers.disk.do(func() { <-release }) // the state directory hangs, until the swap gives up
 	next := witness.Record{Pair: "g", Generation: before.Generation + 1, Primary: "a", Secondary: "b"}
 	d.loop.call(func() { d.act(pair.Swap{Op: 1000, Prev: before, Next: next}) })
-	d.workers.arbiter.awaitQueued()
+	d.workers.witness.awaitQueued()
 	close(release)
-	if now, err := p.arbiter.Get(t.Context(), "g"); err != nil || now.Secondary != "" {
+	if now, err := p.witness.Get(t.Context(), "g"); err != nil || now.Secondary != "" {
 		t.Errorf("the record is %v: %v", now, err)
 	}
 }

@@ -28,10 +28,10 @@ func (d *Driver) openDisks(history identity.History) {
 	d.disks.RequestOptions = storage.RequestOptions{
 		Where: d.where, Record: d.LastRecord, Released: func() error { return d.Custody.Free() }, Ask: d.Ask, Backups: &d.backups,
 		Guest: d.describeForSnapshot, Fits: d.checkSavedVM,
-		Arbiter: func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, d.arbiterLimit)
+		Witness: func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, d.witnessLimit)
 			defer cancel()
-			return d.arbiter.Ready(ctx, d.cfg.Name)
+			return d.witness.Ready(ctx, d.cfg.Name)
 		},
 		ReadWish: d.ReadWish,
 		StoreWish: func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error {

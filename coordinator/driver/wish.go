@@ -97,7 +97,7 @@ func (d *Driver) StoreWish(ctx context.Context, x restart.Wish, may func(*pair.M
 	// The revision must exceed that of the present wish, even if this host's clock is behind.
 	x.Rev, x.Host, x.Generation = max(d.ReadWish().Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
 	// The error is ignored, because a disk that hangs must not prevent a restart.
-	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.arbiterLimit)
+	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.witnessLimit)
 	var err error
 	defer d.loop.box.post(func() { // the file must not keep a wish that was refused
 		k := w.kept

@@ -149,10 +149,10 @@ func (w *worker) run() {
 // workers carry out the driver's long operations. There is one worker each for QEMU, the data path,
 // the witness and the host's disk, so that a slow one does not delay the others.
 type workers struct {
-	qemu, path, arbiter *worker
+	qemu, path, witness *worker
 	disk                *worker // writes the files in the state directory
 }
 
 func newWorkers() workers {
-	return workers{qemu: newWorker(), path: newWorker(), arbiter: newWorker(), disk: newWorker()}
+	return workers{qemu: newWorker(), path: newWorker(), witness: newWorker(), disk: newWorker()}
 }

@@ -223,7 +223,7 @@ func (m *Machine) askAlone(a Ask) string {
 
 // explainBusy returns the refusal of a request that the present state does not allow.
 func (m *Machine) explainBusy() string {
-	if m.state == Idle && !m.owner.Known && m.owner.ArbiterDown {
+	if m.state == Idle && !m.owner.Known && m.owner.WitnessDown {
 		return "not possible now; the witness has not answered since colod started on this host"
 	}
 	return "not possible now; " + m.state.Describe(m.reason)

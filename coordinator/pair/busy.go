@@ -41,21 +41,21 @@ func (st *syncingState) isExpected() bool {
 func (p *planner) changesRoles() bool {
 	m := p.m
 	for _, name := range m.peers.order { // a host without a copy reads the record only now and then
-		if s := m.peers.lastStatus(name); s != nil && s.Generation > m.owner.Record.Generation && !m.owner.ArbiterDown {
+		if s := m.peers.lastStatus(name); s != nil && s.Generation > m.owner.Record.Generation && !m.owner.WitnessDown {
 			return true
 		}
 	}
 	switch m.state {
 	case Claiming, Switching, Fenced:
-		return !m.owner.ArbiterDown
+		return !m.owner.WitnessDown
 	case Promoting:
 		return !m.Cause().IsStartFailure()
 	case Idle:
 		// A held start and a replaced witness may need an operator. The other waits end
 		// automatically if the witness and the other host answer.
-		return m.idle.wait != waitHeld && m.idle.wait != waitFormer && !m.owner.ArbiterDown && m.peers.isUp(m.Partner())
+		return m.idle.wait != waitHeld && m.idle.wait != waitFormer && !m.owner.WitnessDown && m.peers.isUp(m.Partner())
 	case Stopped:
-		return !m.stopped.settled && !m.owner.ArbiterDown
+		return !m.stopped.settled && !m.owner.WitnessDown
 	case Protected, Checkpointing:
 		// The session is broken, colod is stopping, or a planned change of roles is under way.
 		return m.unusable != "" || m.quit || m.planner.step != planNone

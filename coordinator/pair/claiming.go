@@ -32,7 +32,7 @@ import (
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
 //     launching and ending have the number of an action that is under way, or 0.
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - A start is held while something forbids a boot, such as maintenance. explainHeldStart says
 //     why, and toHeld waits in Idle (maintenance.go).
 //   - The event restarted says that the other host's colod is a new process, which has lost the

@@ -110,7 +110,7 @@ func (m *Machine) startFromLocalDisks(a Ask) string {
 	}
 	reason := "started by an operator from the disks of host " + m.cfg.Self
 	m.toClaiming(c, reason)
-	if a.Op == OpForce && m.owner.ArbiterDown && m.state == Claiming {
+	if a.Op == OpForce && m.owner.WitnessDown && m.state == Claiming {
 		m.force(promoteLaunch, Alone, reason)
 	}
 	return ""

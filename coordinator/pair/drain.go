@@ -42,7 +42,7 @@ func (d *draining) explainNeededSecondary() string {
 		// The primary is not known to run the VM, or its host is shutting down. Or this secondary
 		// has lost the primary or its stream of state already.
 		return "the secondary here may be the VM's last copy; see colod status"
-	case m.owner.ArbiterDown:
+	case m.owner.WitnessDown:
 		return "the witness does not answer, and the VM needs it to continue without its secondary"
 	}
 	return ""

@@ -34,7 +34,7 @@ func Why(err error) string {
 // Newest is the newest ownership record that a host knows.
 type Newest struct {
 	Record  witness.Record `json:"record"`
-	Arbiter string         `json:"arbiter"` // identity of the witness that holds the record
+	Witness string         `json:"arbiter"` // identity of the witness that holds the record
 	// a secondary was about to be written into the record, and may have taken over
 	Named bool `json:"named,omitempty"`
 }
@@ -50,8 +50,8 @@ type (
 		Heir uint64
 		Last Newest // as a former run of colod has saved it
 	}
-	// ArbiterMoved says that the host uses another witness from now on, which inherits the record.
-	ArbiterMoved struct{ Arbiter string }
+	// WitnessMoved says that the host uses another witness from now on, which inherits the record.
+	WitnessMoved struct{ Witness string }
 	// Tick carries the time since an arbitrary start, from a monotonic
 	// clock. It comes at the time Deadline names, and before other events.
 	Tick struct{ Now time.Duration }
@@ -107,7 +107,7 @@ type (
 		Op      uint64
 		Record  witness.Record
 		Err     string
-		Arbiter string // identity of the witness, where it is known; also with an error
+		Witness string // identity of the witness, where it is known; also with an error
 	}
 	// Swapped is the result of Swap.
 	Swapped struct {
@@ -115,7 +115,7 @@ type (
 		Outcome Outcome
 		Record  witness.Record // the current record, for SwapWon and SwapLost
 		Err     string
-		Arbiter string // as in RecordRead
+		Witness string // as in RecordRead
 	}
 )
 
@@ -468,7 +468,7 @@ func (GuestReset) isEvent()    {}
 func (GuestCrashed) isEvent()  {}
 func (QEMUHung) isEvent()      {}
 func (QEMUMigration) isEvent() {}
-func (ArbiterMoved) isEvent()  {}
+func (WitnessMoved) isEvent()  {}
 func (Saving) isEvent()        {}
 func (CopyMoved) isEvent()     {}
 func (VMPaused) isEvent()      {}

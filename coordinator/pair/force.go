@@ -10,7 +10,7 @@ import "colod/coordinator/witness"
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - In Claiming, this host tries to win the record. It then fences the other host if that is
 //     configured, as by cutting its power (claiming.go).
 //   - A record is stale if the witness went back to an older one. m.claiming.against is the
@@ -73,7 +73,7 @@ func (m *Machine) askForce(a Ask) string {
 			// the QEMU here was the primary under a witness that has since been replaced. The new
 			// witness may have been made from an old backup.
 			s := m.peers.lastStatus(name)
-			canRecordDecide := !m.owner.IsStale() && !m.ranUnderFormerArbiter()
+			canRecordDecide := !m.owner.IsStale() && !m.ranUnderFormerWitness()
 			mayBePrimary := s == nil || s.Role == Primary && s.State != Claiming
 			if m.peers.isUp(name) && (canRecordDecide || mayBePrimary) {
 				return "host " + name + " answers: stop it there first, or let it take over"
@@ -82,7 +82,7 @@ func (m *Machine) askForce(a Ask) string {
 		m.requests.add(a)
 		// The new witness's record may name another host, which would end this QEMU. So
 		// reconcileForcedRecord may overwrite this one generation of the record, but no later one.
-		if m.ranUnderFormerArbiter() {
+		if m.ranUnderFormerWitness() {
 			m.claiming.against = m.owner.Record.Generation
 		}
 		m.force(promoteFree, Alone, "forced by an operator: the copy on this host becomes the primary")

@@ -23,12 +23,12 @@ func (st *idleState) restoreFormerRecord() {
 	for _, name := range names {
 		switch s := m.peers.lastStatus(name); {
 		case name == "" || name == m.cfg.Self:
-		case s == nil || s.Arbiter != m.owner.Arbiter:
+		case s == nil || s.Witness != m.owner.Witness:
 			// That host has not reported, or has not reached the new witness yet.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for host %[1]s, which may know a newer one. "+
 				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
 			return
-		case s.Former != 0 && former.Exists() && s.FormerArbiter != m.owner.FormerArbiter():
+		case s.Former != 0 && former.Exists() && s.FormerWitness != m.owner.FormerWitness():
 			// Generations of different witnesses cannot be compared, so an operator decides.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record, and hosts %s and %s have used different witnesses before. "+
 				"Start the VM on the host that ran it last: colod start %s --force", m.cfg.Self, name, m.cfg.Pair), true)
@@ -59,7 +59,7 @@ func (ps *peerSet) knowsFormerRecord() bool {
 // yet, or "". That record may be of a replaced witness.
 func (ps *peerSet) findUnplacedRecord() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Arbiter == "" && ps.owner.Arbiter != "" {
+		if s := ps.lastStatus(name); s != nil && s.Generation != 0 && s.Witness == "" && ps.owner.Witness != "" {
 			return name
 		}
 	}

@@ -207,7 +207,7 @@ func (st *idleState) chooseState() {
 	case m.hasHandedOverQEMU():
 		// The QEMU here is the paused former primary of a switchover (kept.go).
 		st.awaitHandover()
-	case m.ranUnderFormerArbiter():
+	case m.ranUnderFormerWitness():
 		// The QEMU here was the primary by the record of a replaced witness (record.go).
 		st.awaitNewPrimary()
 	case m.owner.Record.Secondary == m.cfg.Self:

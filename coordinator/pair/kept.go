@@ -66,7 +66,7 @@ func (m *Machine) continueKept(a Ask) string {
 	// The claim overrules the record that names the other host, and QEMU stays paused until the
 	// claim is won.
 	m.toClaiming(claim{how: Released, still: true, against: m.owner.Record.Generation}, reason)
-	if m.owner.ArbiterDown && m.state == Claiming {
+	if m.owner.WitnessDown && m.state == Claiming {
 		m.force(promoteFree, Released, reason)
 	}
 	return ""

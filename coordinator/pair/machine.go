@@ -168,8 +168,8 @@ func (m *Machine) Reason() string {
 // Record is the ownership record as last seen.
 func (m *Machine) Record() witness.Record { return m.owner.Record }
 
-// Arbiter is the identity of the witness that Record comes from; "" until it is known.
-func (m *Machine) Arbiter() string { return m.owner.Arbiter }
+// Witness is the identity of the witness that Record comes from; "" until it is known.
+func (m *Machine) Witness() string { return m.owner.Witness }
 
 // Session is the present session, or "".
 func (m *Machine) Session() string { return m.session }
@@ -266,7 +266,7 @@ func (m *Machine) settle() {
 		return
 	}
 	// The witness does not answer, and the time to wait for it (QuitWait) is over.
-	hasGivenUpOnWitness := m.owner.ArbiterDown && !m.clock.isSet(timerQuit)
+	hasGivenUpOnWitness := m.owner.WitnessDown && !m.clock.isSet(timerQuit)
 	switch m.state {
 	case Ready:
 		// A waiver is a former secondary's promise not to take over, with which the primary can

@@ -52,14 +52,14 @@ type (
 		// Waives is always set. Without it, a host of e72ed8ef would ask for no waiver, and would
 		// not wait for the sender to name its witness.
 		Waives bool `json:"waives,omitempty"`
-		// Arbiter is the identity of the witness that the sender uses; "" while that is not known.
-		Arbiter string `json:"arbiter,omitempty"`
+		// Witness is the identity of the witness that the sender uses; "" while that is not known.
+		Witness string `json:"arbiter,omitempty"`
 		// Former is the generation of the sender's record of a replaced witness, while the present
 		// witness has no record.
 		Former uint64 `json:"former,omitempty"`
-		// FormerArbiter is the identity of the replaced witness. Only generations of the same
+		// FormerWitness is the identity of the replaced witness. Only generations of the same
 		// witness can be compared.
-		FormerArbiter string `json:"former_arbiter,omitempty"`
+		FormerWitness string `json:"former_arbiter,omitempty"`
 		// AgeMS is for how many milliseconds the VM has run on the sender's host. It is 0 if the VM
 		// does not run there, or runs as a secondary.
 		AgeMS int64 `json:"age_ms,omitempty"`
@@ -303,7 +303,7 @@ func (m Status) check() error {
 	if m.AgeMS < 0 || m.AgeMS > longAge.Milliseconds()*1000 {
 		return fmt.Errorf("age of the VM of %d ms is out of range", m.AgeMS)
 	}
-	if n := max(len(m.Arbiter), len(m.FormerArbiter)); n > maxToken {
+	if n := max(len(m.Witness), len(m.FormerWitness)); n > maxToken {
 		return fmt.Errorf("identity of the witness of %d bytes, at most %d allowed", n, maxToken)
 	}
 	if len(m.CopyCrashed) > maxToken || m.Reboots < 0 || m.Reboots > 100*maxReboots {

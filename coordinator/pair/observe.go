@@ -29,7 +29,7 @@ func (m *Machine) observe(ev Event) bool {
 	case Start:
 		m.boot, m.disks.Generation = ev.Boot, ev.Heir
 		m.cfg.Identity.NoteHeir(ev.Heir)
-		m.owner.Restore(ev.Last.Record, ev.Last.Arbiter, ev.Last.Named)
+		m.owner.Restore(ev.Last.Record, ev.Last.Witness, ev.Last.Named)
 	case Reconfigured:
 		ev.applyTo(&m.cfg)
 		m.relistPeers(ev)
@@ -41,7 +41,7 @@ func (m *Machine) observe(ev Event) bool {
 		}
 		return false
 	case Quit:
-		m.quit, m.owner.ArbiterDown = true, false
+		m.quit, m.owner.WitnessDown = true, false
 		if m.quitWhy = "colod is being stopped"; ev.Reconfigured {
 			m.quitWhy = "the VM's configuration has changed"
 		}
@@ -56,8 +56,8 @@ func (m *Machine) observe(ev Event) bool {
 		return !m.namesakes.refuseIfReplaced(ev) && !m.selection.forwardStart(ev) && m.admit(ev)
 	case expired:
 		return m.observeTimer(ev.t)
-	case ArbiterMoved:
-		m.setArbiter(ev.Arbiter)
+	case WitnessMoved:
+		m.setWitness(ev.Witness)
 		return false
 	case RecordRead:
 		// yield ends the QEMU here if the record means another machine with this host's name.

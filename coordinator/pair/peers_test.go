@@ -72,9 +72,9 @@ func TestPrepareOfAnotherThanThePrimary(t *testing.T) {
 	}
 }
 
-// TestPrepareWithoutArbiter: a host that cannot read the record could not
+// TestPrepareWithoutWitness: a host that cannot read the record could not
 // take over, so it does not become a secondary.
-func TestPrepareWithoutArbiter(t *testing.T) {
+func TestPrepareWithoutWitness(t *testing.T) {
 	m := newReadyMachine(t)
 	m.Step(Received{From: "a", Msg: Prepare{Session: "a-1", Generation: 4}})
 	acts := m.Step(RecordRead{Op: m.owner.ReadOp, Err: "no answer"})

@@ -16,7 +16,7 @@ import (
 //
 // Terms and names from other files:
 //   - A Status is what another host reports of itself (message.go). Its HasQEMU says that a QEMU runs
-//     there, Arbiter names its witness, and Identity is the history of its disks.
+//     there, Witness names its witness, and Identity is the history of its disks.
 //   - A host in Ready has no copy, and could run a secondary. In Claiming and Promoting, a host
 //     is still becoming the primary.
 //   - cfg.Identity compares the histories of the hosts' disks (package identity).
@@ -85,8 +85,8 @@ func (ps *peerSet) storeStatus(name string, s *Status) statusChange {
 	// here (explainRival). A colod that is starting does not know its witness, ownership record or
 	// QEMU yet. So its host stays a rival until the status is complete, or names this host's
 	// witness.
-	starting := s.Arbiter == "" || s.State == Idle && s.Generation == 0 && !s.HasQEMU
-	p.rival = wasRival && starting && s.Arbiter != ps.owner.Arbiter
+	starting := s.Witness == "" || s.State == Idle && s.Generation == 0 && !s.HasQEMU
+	p.rival = wasRival && starting && s.Witness != ps.owner.Witness
 	if !wasStranger && ps.isStranger(name) {
 		ps.out.warn(ps.explainStranger(name))
 	}
@@ -162,7 +162,7 @@ func (ps *peerSet) listHosts() string {
 func (ps *peerSet) newestGeneration() uint64 {
 	gen := ps.owner.Record.Generation
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.Arbiter == ps.owner.Arbiter {
+		if s := ps.lastStatus(name); s != nil && s.Witness == ps.owner.Witness {
 			gen = max(gen, s.Generation)
 		}
 	}
@@ -182,7 +182,7 @@ func (ps *peerSet) isServing(s Status) bool {
 // the generation of r.
 func (ps *peerSet) isPrimaryServing(r witness.Record) bool {
 	s := ps.lastStatus(r.Primary)
-	return s != nil && s.HasQEMU && s.Arbiter == ps.owner.Arbiter && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
+	return s != nil && s.HasQEMU && s.Witness == ps.owner.Witness && s.Generation == r.Generation && !r.Ended && ps.isServing(*s)
 }
 
 // haveAllReported reports whether each host of the VM's list has sent a status, and so has reported
@@ -194,7 +194,7 @@ func (ps *peerSet) haveAllReported() bool {
 // findNewerPrimary returns a connected host that runs the VM by a newer record, or "".
 func (ps *peerSet) findNewerPrimary() string {
 	for _, name := range ps.order {
-		if s := ps.lastStatus(name); s != nil && s.HasQEMU && s.Generation > ps.owner.Record.Generation && s.Arbiter == ps.owner.Arbiter && ps.isServing(*s) {
+		if s := ps.lastStatus(name); s != nil && s.HasQEMU && s.Generation > ps.owner.Record.Generation && s.Witness == ps.owner.Witness && ps.isServing(*s) {
 			return name
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // connected.
 func newPeerSet() *peerSet {
 	owner := ownership.New("g", "a", identity.New(identity.Options{}))
-	owner.Arbiter = "x"
+	owner.Witness = "x"
 	owner.Learn(witness.Record{Pair: "g", Generation: 5, Primary: "a"})
 	ps := &peerSet{cfg: &Config{Self: "a", Identity: owner.Identity}, out: &outbox{}, clock: &clock{}, owner: &owner}
 	ps.ensure("b").up = true
@@ -27,11 +27,11 @@ func TestPeerSetReadsStatus(t *testing.T) {
 		newest                         uint64
 		ready, rival, newer, hasNoQEMU bool
 	}{
-		{name: "ready", status: Status{Arbiter: "x", State: Ready, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
-		{name: "newer primary", status: Status{Arbiter: "x", State: Unprotected, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
-		{name: "still claiming", status: Status{Arbiter: "x", State: Claiming, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7},
-		{name: "ready at another arbiter", status: Status{Arbiter: "y", State: Ready, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
-		{name: "primary at another arbiter", status: Status{Arbiter: "y", State: Unprotected, Role: Primary, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
+		{name: "ready", status: Status{Witness: "x", State: Ready, Ready: true, Generation: 4}, newest: 5, ready: true, hasNoQEMU: true},
+		{name: "newer primary", status: Status{Witness: "x", State: Unprotected, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7, newer: true},
+		{name: "still claiming", status: Status{Witness: "x", State: Claiming, Role: Primary, HasQEMU: true, Generation: 7}, newest: 7},
+		{name: "ready at another arbiter", status: Status{Witness: "y", State: Ready, Ready: true, Generation: 9}, newest: 5, hasNoQEMU: true},
+		{name: "primary at another arbiter", status: Status{Witness: "y", State: Unprotected, Role: Primary, HasQEMU: true, Generation: 9}, newest: 5, rival: true},
 	} {
 		ps := newPeerSet()
 		ps.storeStatus("b", &c.status)
@@ -71,14 +71,14 @@ func TestPeerSetReportsChanges(t *testing.T) {
 // TestLostRivalStillCounts: a lost rival may still run the VM, until it reports that it does not.
 func TestLostRivalStillCounts(t *testing.T) {
 	ps := newPeerSet()
-	ps.storeStatus("b", &Status{Arbiter: "y", State: Unprotected, HasQEMU: true, Generation: 1})
+	ps.storeStatus("b", &Status{Witness: "y", State: Unprotected, HasQEMU: true, Generation: 1})
 	if ps.markDown("b"); ps.explainRival() == "" {
 		t.Error("a lost rival is forgotten")
 	}
 	if ps.storeStatus("b", &Status{State: Idle}); ps.explainRival() == "" {
 		t.Error("a rival whose colod is starting is forgotten")
 	}
-	if ps.storeStatus("b", &Status{Arbiter: "x", State: Ready}); ps.explainRival() != "" {
+	if ps.storeStatus("b", &Status{Witness: "x", State: Ready}); ps.explainRival() != "" {
 		t.Error("a node that uses this arbiter now is still a rival")
 	}
 }

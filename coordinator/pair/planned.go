@@ -20,7 +20,7 @@ import (
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other
 //     hosts tried first. Its restore has the VM protected again even without automatic protection.
 //   - m.remedy gives a faulty secondary up ("drops" it), or offers the secondary a takeover

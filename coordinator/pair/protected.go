@@ -13,7 +13,7 @@ package pair
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - In a claim, gaveUp says that the other host is known to send no more output, so that it need
 //     not be fenced.
 //   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other

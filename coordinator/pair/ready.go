@@ -7,7 +7,7 @@ import "colod/coordinator/pair/internal/coldstart"
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - Prepare is the request for a secondary. Its Guest is a fingerprint of the VM's hardware, and
 //     its Generation the version of the record that the sender knows.
 //   - m.cfg.First says that this host is the first in the VM's list, and writes the first record.

@@ -42,7 +42,7 @@ func (m *Machine) swapRecord(next witness.Record, reason string) {
 func (m *Machine) rejectStaleRecord(ev Event) Event {
 	switch ev := ev.(type) {
 	case RecordRead:
-		m.owner.DetectNewArbiter(ev.Arbiter)
+		m.owner.DetectNewWitness(ev.Witness)
 		// This host has no QEMU, and the awaited read shows a record of the known generation, under
 		// which its primary serves clients. That record may differ from the known one.
 		if ev.Op == m.owner.ReadOp && ev.Err == "" && m.qemu.id == 0 && ev.Record.Generation == m.owner.Record.Generation && m.peers.isPrimaryServing(ev.Record) {
@@ -71,16 +71,16 @@ func (m *Machine) rejectStaleRecord(ev Event) Event {
 
 // observeRead stores the result of a read, and reports whether the state's handler is to see it.
 func (m *Machine) observeRead(ev RecordRead) bool {
-	m.setArbiter(ev.Arbiter)
+	m.setWitness(ev.Witness)
 	if !takeResult(&m.owner.ReadOp, ev.Op) {
 		return false
 	}
 	if ev.Err != "" {
 		why := "the ownership record cannot be read: " + ev.Err
-		if !m.owner.ArbiterDown { // warn once, because reads are repeated
+		if !m.owner.WitnessDown { // warn once, because reads are repeated
 			m.out.warn(why)
 		}
-		m.owner.ArbiterDown = true
+		m.owner.WitnessDown = true
 		m.answerRewrite(why)
 		return true
 	}
@@ -95,7 +95,7 @@ func (m *Machine) observeRead(ev RecordRead) bool {
 
 // observeSwap stores the result of a swap, and reports whether the state's handler is to see it.
 func (m *Machine) observeSwap(ev Swapped) bool {
-	m.setArbiter(ev.Arbiter)
+	m.setWitness(ev.Witness)
 	if !takeResult(&m.owner.SwapOp, ev.Op) {
 		return false
 	}
@@ -108,7 +108,7 @@ func (m *Machine) observeSwap(ev Swapped) bool {
 			m.sendStatus()
 		}
 	default:
-		if !m.owner.ArbiterDown {
+		if !m.owner.WitnessDown {
 			m.out.warn(fmt.Sprintf("the ownership record cannot be written (%s): %s", ev.Outcome, ev.Err))
 		}
 		m.owner.FailSwap(ev.Outcome != SwapFailed)
@@ -182,10 +182,10 @@ func (m *Machine) reportStaleRecord() string {
 	return why
 }
 
-// ranUnderFormerArbiter reports whether the QEMU found here was the primary by the record of a
+// ranUnderFormerWitness reports whether the QEMU found here was the primary by the record of a
 // replaced witness. The new witness may have been made from an old backup.
-func (m *Machine) ranUnderFormerArbiter() bool {
-	return m.qemu.id != 0 && m.owner.WasPrimaryAtFormerArbiter()
+func (m *Machine) ranUnderFormerWitness() bool {
+	return m.qemu.id != 0 && m.owner.WasPrimaryAtFormerWitness()
 }
 
 // rewriteStaleRecord writes the newest record again if this host is the primary and the witness
@@ -212,14 +212,14 @@ func (m *Machine) answerRewrite(err string) {
 	}
 }
 
-// setArbiter stores the identity of this host's witness, and warns of hosts that use another
+// setWitness stores the identity of this host's witness, and warns of hosts that use another
 // witness.
-func (m *Machine) setArbiter(id string) {
-	if id == "" || id == m.owner.Arbiter {
+func (m *Machine) setWitness(id string) {
+	if id == "" || id == m.owner.Witness {
 		return
 	}
-	m.owner.DetectNewArbiter(id)
-	m.owner.Arbiter = id
+	m.owner.DetectNewWitness(id)
+	m.owner.Witness = id
 	m.sendStatus()
 	for _, name := range m.Strangers() {
 		m.out.warn(m.peers.explainStranger(name))

@@ -20,7 +20,7 @@ import (
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is
 //     planNone if none is under way.
 //   - m.handover.on says that this host is shutting down (handover.go).

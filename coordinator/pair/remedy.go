@@ -19,7 +19,7 @@ import (
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - m.partner is the other host of the present session, which is one copy of the VM to a
 //     secondary and the protection that follows.
 //   - m.planner carries out switchovers, failovers, moves and releases (planned.go). Its step is

@@ -60,7 +60,7 @@ type storyNode struct {
 	loose        bool   // a QEMU runs the VM there without colod
 	outside      bool   // it is in no list
 	away         bool   // the witness cannot be reached from it
-	arbiter      string // that it asks; "" is one without an identity
+	witness      string // that it asks; "" is one without an identity
 	maint        *Maintained
 	heir         uint64 // kept by Inherit
 	last         Newest // known to the former colod
@@ -112,7 +112,7 @@ func (s *story) setNodes(count int) {
 // end ends colod on the host.
 func (n *storyNode) end() {
 	if n.m != nil {
-		n.last = Newest{Record: n.m.Record(), Arbiter: n.m.owner.Arbiter}
+		n.last = Newest{Record: n.m.Record(), Witness: n.m.owner.Witness}
 	}
 	n.m, n.todo = nil, nil
 }
@@ -227,16 +227,16 @@ func (s *story) answer(n *storyNode, a Action) {
 			n.told = true
 			s.step(n, n.images)
 		}
-		s.step(n, RecordRead{Op: a.Op, Record: s.recs[n.arbiter], Err: err, Arbiter: n.arbiter})
+		s.step(n, RecordRead{Op: a.Op, Record: s.recs[n.witness], Err: err, Witness: n.witness})
 	case Swap:
-		ev, rec := Swapped{Op: a.Op, Outcome: SwapWon, Err: err, Arbiter: n.arbiter}, s.recs[n.arbiter]
+		ev, rec := Swapped{Op: a.Op, Outcome: SwapWon, Err: err, Witness: n.witness}, s.recs[n.witness]
 		switch {
 		case err == "failed", n.away:
 			ev.Outcome = SwapFailed
 		case rec != a.Prev:
 			ev.Outcome, ev.Record = SwapLost, rec
 		default:
-			s.recs[n.arbiter] = a.Next
+			s.recs[n.witness] = a.Next
 			ev.Record = a.Next
 			if err != "" {
 				ev.Outcome, ev.Record = SwapUnknown, witness.Record{}
@@ -416,7 +416,7 @@ func (s *story) line(text string) {
 	case "back":
 		s.node(f[1]).away = false
 	case "arbiter":
-		s.node(f[1]).arbiter = f[2]
+		s.node(f[1]).witness = f[2]
 	case "inherit":
 		s.recs[f[2]] = s.recs[f[1]]
 	case "backup":
@@ -502,7 +502,7 @@ func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 	for _, proto := range []Event{
 		QEMUDied{QEMU: n.qemu}, VMShutdown{QEMU: n.qemu}, VMStopped{QEMU: n.qemu}, VMResumed{QEMU: n.qemu}, COLOExit{QEMU: n.qemu},
 		Diverged{}, MemoryChanged{}, LinkLost{Session: n.m.Session()}, Quit{}, Ask{ID: 1},
-		VMSuspended{QEMU: n.qemu}, VMWoken{QEMU: n.qemu}, GuestReset{QEMU: n.qemu}, GuestCrashed{QEMU: n.qemu}, QEMUHung{QEMU: n.qemu}, HeldBack{QEMU: n.qemu}, QEMUMigration{QEMU: n.qemu}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, SharedStall{Session: n.m.Session()}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, ArbiterMoved{}, Reconfigured{},
+		VMSuspended{QEMU: n.qemu}, VMWoken{QEMU: n.qemu}, GuestReset{QEMU: n.qemu}, GuestCrashed{QEMU: n.qemu}, QEMUHung{QEMU: n.qemu}, HeldBack{QEMU: n.qemu}, QEMUMigration{QEMU: n.qemu}, Saving{}, CopyMoved{Session: n.m.Session()}, SecondaryDeaf{}, SharedStall{Session: n.m.Session()}, PeerUp{}, PeerDown{}, Network{}, Damaged{}, WitnessMoved{}, Reconfigured{},
 	} {
 		t := reflect.TypeOf(proto)
 		if t.Name() != name {

@@ -10,7 +10,7 @@ import "colod/coordinator/pair/internal/ownership"
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - m.disks.Generation is the record's generation for which the heir's note holds, or 0.
 //     saveDisksCurrent writes the note, and deletes it with 0.
 //   - In a claim, gaveUp says that the primary is known to send no more output. planned says that

@@ -79,7 +79,7 @@ func (s *selection) begin(a Ask) string {
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.disks.Judge().Lost
 	case m.hold.settings != "" && !m.hold.overruled:
 		return "the VM cannot be started on host " + m.cfg.Self + ": " + m.hold.settings
-	case m.owner.ArbiterDown && !m.owner.IsStale():
+	case m.owner.WitnessDown && !m.owner.IsStale():
 		return "the witness does not answer, so the VM cannot be started on host " + m.cfg.Self
 	case m.explainKill(a, m.peers.findPrimary()) != "":
 		return m.explainKill(a, m.peers.findPrimary())

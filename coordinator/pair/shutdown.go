@@ -118,14 +118,14 @@ func (s *shutdown) areRolesChanging() bool {
 	m := s.m
 	switch m.state {
 	case Claiming, Switching, Fenced:
-		return !m.owner.ArbiterDown
+		return !m.owner.WitnessDown
 	case Stopped:
 		return m.stopped.starting || m.wish.isUndecided()
 	case Idle:
 		switch m.idle.wait {
 		case waitTakeover, waitPrimary, waitFacts, waitCreate, waitStatus, waitLinks:
 			// After a power cut, the witness may boot a little later than this host.
-			return !m.owner.ArbiterDown || !m.owner.Known
+			return !m.owner.WitnessDown || !m.owner.Known
 		}
 	}
 	return false

@@ -18,8 +18,8 @@ func clip(s string) string {
 func (m *Machine) buildStatus() Status {
 	return Status{
 		Boot: m.boot, State: m.state, Role: m.role, Generation: m.owner.Record.Generation,
-		Session: m.session, Reason: clip(m.Reason()), Cause: m.Cause(), Arbiter: m.owner.Arbiter,
-		Former: m.owner.FormerRecord().Generation, FormerArbiter: m.owner.FormerArbiter(),
+		Session: m.session, Reason: clip(m.Reason()), Cause: m.Cause(), Witness: m.owner.Witness,
+		Former: m.owner.FormerRecord().Generation, FormerWitness: m.owner.FormerWitness(),
 		HasQEMU: m.qemu.id != 0 || m.qemu.finding != 0, Ready: m.isReady(), Paused: m.qemu.keepPaused,
 		AgeMS: min(m.qemu.age(m.role), longAge).Milliseconds(), HostEnds: m.handover.on,
 		Waived: m.findWaiver(), Waives: true, ManyCards: true, KnowsOrderly: true,

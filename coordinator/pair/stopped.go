@@ -17,7 +17,7 @@ import (
 //   - m.qemu is the local QEMU (local_qemu.go). Its id is 0 if there is none. Fields such as
 //     launching and ending have the number of an action that is under way, or 0.
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - To mute is to block the VM's output. While QEMU is being released, mute gives the VM its
 //     network back instead, and endQEMU leaves QEMU running.
 //   - m.handover.on says that this host is shutting down. m.handover.down says that the VM is being

@@ -10,7 +10,7 @@ import "time"
 // isStranger reports whether the named host is known to use another witness than this host.
 func (ps *peerSet) isStranger(name string) bool {
 	s := ps.lastStatus(name)
-	return s != nil && s.Arbiter != "" && ps.owner.Arbiter != "" && s.Arbiter != ps.owner.Arbiter
+	return s != nil && s.Witness != "" && ps.owner.Witness != "" && s.Witness != ps.owner.Witness
 }
 
 // Strangers returns the connected hosts that use another witness.

@@ -19,7 +19,7 @@ import (
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer.
+//     write is in flight, and WitnessDown says that the witness does not answer.
 //   - m.ckpt is the checkpoint under way (checkpointer.go). The first checkpoint "arms" the
 //     secondary.
 //   - m.choice is the state of the search for a secondary's host (chooser.go). Its demote has other

@@ -18,7 +18,7 @@ import (
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
-//     write is in flight, and ArbiterDown says that the witness does not answer. Ended says that
+//     write is in flight, and WitnessDown says that the witness does not answer. Ended says that
 //     the VM was shut down.
 //   - A wish's Generation is the version of the record to which it belongs, Rev its own revision,
 //     and Host the host that took the request (package restart).
@@ -239,7 +239,7 @@ func (w *wishing) refuseStart(a Ask) string {
 // yet to record the VM's end (stopped.await).
 func (w *wishing) isUndecided() bool {
 	m := w.m
-	return w.isCancelled() && !m.owner.ArbiterDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
+	return w.isCancelled() && !m.owner.WitnessDown && (m.owner.RestartsAfter() != "" || m.stopped.await)
 }
 
 // isOff reports whether the VM was shut down under the present record, which does not say so yet.
@@ -256,7 +256,7 @@ const unrecordedEnd = "the VM was shut down while the witness did not answer"
 // that is void or fulfilled, and takes the next step of an open wish.
 func (w *wishing) advance() {
 	m, r := w.m, &w.m.owner.Record
-	cannotRecord := m.stopped.record && m.owner.ArbiterDown
+	cannotRecord := m.stopped.record && m.owner.WitnessDown
 	// The VM is off, no start is to follow, and the witness cannot record that. A cancelled wish
 	// keeps the VM off instead, unless there is such a wish already.
 	if isForGood := m.stopped.restart == ""; w.isEndUnrecorded() && cannotRecord && isForGood && !w.isOff() {
@@ -340,7 +340,7 @@ func (w *wishing) noteLate() bool {
 // amendRecord adds or removes the restart mark in a record that has the VM's end already.
 func (w *wishing) amendRecord() {
 	m, r := w.m, w.m.owner.Record
-	if !w.isAtRest() || !r.Ended || m.owner.ArbiterDown || m.owner.MustReread {
+	if !w.isAtRest() || !r.Ended || m.owner.WitnessDown || m.owner.MustReread {
 		return
 	}
 	if why := w.findStart(); why != m.owner.RestartsAfter() {
@@ -404,7 +404,7 @@ func (w *wishing) chooseHost() (claims, due bool) {
 	}
 	// A person has named the images here, by a rollback or a choice, so they may be outdated.
 	hasNamedImages := w.isNamed() && restart.IsRollback(why) || w.isChosen()
-	mayStart := !w.isLeaving() && !m.owner.ArbiterDown && (w.isNamed() || !m.maint.on)
+	mayStart := !w.isLeaving() && !m.owner.WitnessDown && (w.isNamed() || !m.maint.on)
 	canStart := mayStart && (hasNamedImages || w.hasImages())
 	isFirst := w.isNamed() && !m.drain.on && why != restart.Choice
 	claims = canStart && (hasNamedImages || isFirst)

@@ -34,7 +34,7 @@ var wishFacts = map[string]func(*Machine){
 	"a-standby": func(m *Machine) { m.owner.Record.Secondary = "a" },
 	"unread":    func(m *Machine) { m.owner.Known = false },
 	"reread":    func(m *Machine) { m.owner.MustReread = true },
-	"away":      func(m *Machine) { m.owner.ArbiterDown = true },
+	"away":      func(m *Machine) { m.owner.WitnessDown = true },
 
 	"stopped":    func(m *Machine) { m.state, m.role, m.qemu.id = Stopped, NoRole, 0 },
 	"settled":    func(m *Machine) { m.stopped.settled = true },

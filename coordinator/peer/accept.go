@@ -21,7 +21,7 @@ const HandshakeTimeout = 10 * time.Second
 
 // Listen opens this host's addresses, but accepts no connection before Start. id is this host's
 // certificate. The roll calls and the fencing use store.
-func (s *Set) Listen(id *certs.Identity, store witness.Arbiter) (err error) {
+func (s *Set) Listen(id *certs.Identity, store witness.Witness) (err error) {
 	s.id, s.witness = id, store
 	if s.listener, err = Listen(s.listenAddrs(), s.log); err != nil {
 		return err

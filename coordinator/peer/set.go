@@ -67,7 +67,7 @@ type Set struct {
 
 	// Set by Listen.
 	id       *certs.Identity
-	witness  witness.Arbiter
+	witness  witness.Witness
 	listener *Listener
 
 	hb      *heartbeat.Service // nil: only the ctl connections show which hosts are alive

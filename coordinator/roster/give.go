@@ -43,7 +43,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	}
 	record, err := r.readRecord(ctx, p.Name)
 	if err != nil {
-		return nil, &site.ArbiterError{Err: err}
+		return nil, &site.WitnessError{Err: err}
 	}
 	checkName := func(d site.Description) error {
 		if hosts := d.ListHosts(p.Name); len(hosts) > 0 && !r.isAbandoned(d, record, p.Name) {

@@ -71,7 +71,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 		// This comes first, because a replacement of the authorities may be waiting for that host.
 		if board := r.registry; board != nil && !isUp && !c.IsRemoved(name) {
 			if err := board.NoteLostHost(ctx, name); err != nil {
-				return &site.ArbiterError{Err: err}
+				return &site.WitnessError{Err: err}
 			}
 		}
 		c.RemoveHost(name)
@@ -132,7 +132,7 @@ func (r *Roster) listObstacles(ctx context.Context, d site.Description, host str
 	for _, name := range d.ListPairs() {
 		record, err := r.readRecord(ctx, name)
 		if err != nil {
-			return nil, &site.ArbiterError{Err: err}
+			return nil, &site.WitnessError{Err: err}
 		}
 		if kind, why := judgeDependence(d, record, name, host, holders); why != "" {
 			all = append(all, api.ConfigChange{Pair: name, Kind: kind, Reason: why})

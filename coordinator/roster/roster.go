@@ -53,7 +53,7 @@ type Daemon interface {
 
 // Witness holds the VMs' ownership records and the site's description.
 type Witness interface {
-	witness.Arbiter
+	witness.Witness
 	witness.SiteKeeper
 }
 

@@ -103,7 +103,7 @@ func (r *Roster) keepSite() {
 		}
 		// Log each new error once. The supervisor reports a witness that fails.
 		isNew := err != nil && err.Error() != last
-		if isNew && !errors.As(err, new(*site.ArbiterError)) {
+		if isNew && !errors.As(err, new(*site.WitnessError)) {
 			last = err.Error()
 			r.log.Error().Err(err).Msg("the description of the site is not up to date")
 		}
@@ -252,7 +252,7 @@ func (r *Roster) askAllHosts(ctx context.Context, q site.Exchange) []api.SiteHos
 func (r *Roster) Site(ctx context.Context) api.Site {
 	s := api.Site{Node: r.cfg.Node}
 	r.askHosts(ctx, r.peers.Names(), site.Exchange{})
-	var failed *site.ArbiterError
+	var failed *site.WitnessError
 	if err := r.commitSite(ctx, site.Edit{}); errors.As(err, &failed) {
 		s.Problem = api.WitnessIsSilent + ": " + failed.Err.Error()
 	} else if err != nil {

@@ -93,7 +93,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if endsOnce && err == nil {
 		r.prepared.Store(name, [2]uint64{before.Generation, r.site.Description().Revision()})
 	}
-	if errors.As(err, new(*site.ArbiterError)) && !depends {
+	if errors.As(err, new(*site.WitnessError)) && !depends {
 		return nil // the start itself reports a witness that fails
 	}
 	// Return after an error, or if this host has applied all of the description already.

@@ -194,7 +194,7 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 			t.Error(err)
 		}
 	}()
-	open := func(name string) (*etcd.Arbiter, lab.ClientFiles) {
+	open := func(name string) (*etcd.Witness, lab.ClientFiles) {
 		f, err := c.Client(name)
 		must.OK(t, err)
 		a, err := etcd.Open(ctx, etcd.Config{Endpoints: c.Endpoints(), TLS: etcd.TLS{CA: f.CA, Cert: f.Cert, Key: f.Key}})

@@ -96,7 +96,7 @@ func (s *Server) checkDrain(ctx context.Context) error {
 	}
 	for host := range others {
 		for _, p := range s.fetchShare(ctx, host).Hosts[0].Supervision {
-			if p.Part == supervise.PartArbiter && p.State == string(supervise.Failed) {
+			if p.Part == supervise.PartWitness && p.State == string(supervise.Failed) {
 				return fmt.Errorf(text, host, p.Reason)
 			}
 		}

@@ -388,10 +388,10 @@ func TestBothHostsEnd(t *testing.T) {
 	})
 }
 
-// TestTwoArbiters: host b uses another witness than host a, and the record there may name host b.
+// TestTwoWitnesses: host b uses another witness than host a, and the record there may name host b.
 // Whatever single fault comes, both hosts run the VM only until host b hears of host a, and they do
 // not protect it together. Once both use the same witness, they do protect it.
-func TestTwoArbiters(t *testing.T) {
+func TestTwoWitnesses(t *testing.T) {
 	kinds := []string{"none", "kill vm", "kill colod", "restart b", "partition", "standstill", "arbiter away", "freeze", "start b", "switchover", "failover", "protect", "quit"}
 	records := []witness.Record{{}, {Primary: "b"}, {Primary: "a"}, {Primary: "a", Secondary: "b"}, {Primary: "b", Secondary: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
@@ -399,7 +399,7 @@ func TestTwoArbiters(t *testing.T) {
 		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec
 		w.begin()
 		a, b := w.nodes[0], w.nodes[1]
-		a.arbiter, b.arbiter, b.image = rightArbiter, wrongArbiter, a.image
+		a.witness, b.witness, b.image = rightWitness, wrongWitness, a.image
 		if rec := records[w.seed%uint64(len(records))]; rec.Primary != "" {
 			rec.Pair, rec.Generation = "g", 3
 			w.arb.stray = rec
@@ -429,7 +429,7 @@ func TestTwoArbiters(t *testing.T) {
 			}
 		}
 		b.die()
-		b.arbiter = rightArbiter
+		b.witness = rightWitness
 		b.start()
 		w.run(w.now+10*sec, nil)
 		if w.stats.Lost > 0 { // the VM may have run on host b for a moment, whose disk is then kept

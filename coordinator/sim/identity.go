@@ -20,7 +20,7 @@ func (n *node) newestNote() pair.Newest {
 	case n.m == nil || n.image.wiped:
 		return pair.Newest{}
 	}
-	return pair.Newest{Record: n.m.Record(), Arbiter: n.asked, Named: n.m.Record().Exists() && n.naming == n.m.Record()}
+	return pair.Newest{Record: n.m.Record(), Witness: n.asked, Named: n.m.Record().Exists() && n.naming == n.m.Record()}
 }
 
 // openIdentity loads what a starting colod knows of its installation and its disk.

@@ -91,7 +91,7 @@ type node struct {
 	forgot     bool              // pair.Forget has come
 	isStartDue bool              // by the stored wish
 	answers    map[uint64]string // to the requests that operators have made of this run of colod
-	arbiter    string            // identity of the witness that the host uses, if there are two
+	witness    string            // identity of the witness that the host uses, if there are two
 	asked      string            // the witness of the present, or the last, run of colod
 	freed      bool              // QEMU has left COLO, as far as it was asked to
 	freeing    bool              // QEMU is being asked to leave COLO
@@ -237,7 +237,7 @@ func (n *node) start() {
 	last := n.newestNote()
 	n.restored = nil
 	cfg.Identity = n.openIdentity()
-	n.asked = n.arbiter
+	n.asked = n.witness
 	n.m = pair.New(cfg)
 	if n.buffers = w.plan.buffered; n.buffers {
 		n.m.SetIntervals(cfg.IdleInterval, cfg.IdleInterval/4)

@@ -52,8 +52,8 @@ func (n *node) callRoll(o *node) {
 // sign also says whether the host has a copy of the VM, and how many of its cards have no network.
 func (n *node) exchangeSigns(o *node, call *rollcall.Call) {
 	w := n.w
-	if !w.arbiterReaches(n) || n.arbiter == wrongArbiter {
-		n.colod(w.between(ms, arbiterTimeout), func() { call.TakeFailure(time.Duration(n.mono())) })
+	if !w.witnessReaches(n) || n.witness == wrongWitness {
+		n.colod(w.between(ms, witnessTimeout), func() { call.TakeFailure(time.Duration(n.mono())) })
 		return
 	}
 	own := rollcall.Sign{Stamp: strconv.FormatInt(w.now, 10)}

@@ -126,7 +126,7 @@ type world struct {
 	mem    arena
 	plan   plan
 	nodes  []*node
-	arb    arbiterModel
+	arb    witnessModel
 	cut    [maxNodes][maxNodes]bool // what i sends does not reach j
 	conns  [maxNodes][maxNodes]*ctl // connections, i < j
 	faults bool                     // operations may fail by themselves

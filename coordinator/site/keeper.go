@@ -228,17 +228,17 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 	return h, c, nil
 }
 
-// ArbiterError is the error of a change for which the witness could not be read or written.
-type ArbiterError struct{ Err error }
+// WitnessError is the error of a change for which the witness could not be read or written.
+type WitnessError struct{ Err error }
 
-func (e *ArbiterError) Error() string {
+func (e *WitnessError) Error() string {
 	if witness.Unknown(e.Err) && errors.Is(e.Err, errSwap) {
 		return fmt.Sprintf("the witness has not confirmed the change, which may still take effect: see colod site when it answers again (%v)", e.Err)
 	}
 	return fmt.Sprintf("nothing was changed, because the witness orders all changes and does not answer: %v", e.Err)
 }
 
-func (e *ArbiterError) Unwrap() error { return e.Err }
+func (e *WitnessError) Unwrap() error { return e.Err }
 
 // errSwap marks a failed write to the witness, as opposed to a failed read.
 var errSwap = errors.New("write")
@@ -254,7 +254,7 @@ func (k *Keeper) Commit(ctx context.Context, a witness.SiteKeeper, limit time.Du
 	data, err := a.ReadSite(reading)
 	cancel()
 	if err != nil {
-		return &ArbiterError{err}
+		return &WitnessError{err}
 	}
 	for {
 		digest := k.Digest()
@@ -282,7 +282,7 @@ func (k *Keeper) Commit(ctx context.Context, a witness.SiteKeeper, limit time.Du
 			data, err = a.SwapSite(writing, data, next)
 			cancel()
 			if err != nil {
-				return &ArbiterError{fmt.Errorf("%w: %w", errSwap, err)}
+				return &WitnessError{fmt.Errorf("%w: %w", errSwap, err)}
 			}
 			// SwapSite has returned what the witness holds now. The swap has succeeded if that is
 			// next, or if it contains this change.

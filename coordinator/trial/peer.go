@@ -330,7 +330,7 @@ func (n *Node) tryRecord(ctx context.Context, pair string) (ms float64, problem,
 	ctx, cancel := context.WithTimeout(ctx, n.Config.Arbiter.Limit())
 	defer cancel()
 	began := time.Now()
-	err := n.Arbiter.Ready(ctx, pair)
+	err := n.Witness.Ready(ctx, pair)
 	ms = tally.MS(time.Since(began))
 	if why := new(witness.NotReadyError); errors.As(err, &why) {
 		return ms, why.Problem, why.Cure

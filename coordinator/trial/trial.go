@@ -89,7 +89,7 @@ type Options struct {
 	Version  string
 	Log      zerolog.Logger
 	Identity *certs.Identity
-	Arbiter  witness.Arbiter
+	Witness  witness.Witness
 
 	// Pairs returns the host's own VMs, which a reload may change. If it is nil, those of Config
 	// count.
@@ -476,8 +476,8 @@ func (n *Node) remove(pair string, last bool) error {
 func (n *Node) forget(pair string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), n.Config.Arbiter.Limit())
 	defer cancel()
-	err := n.Arbiter.Remove(ctx, pair)
-	if r, ok := n.Arbiter.(registry.Registry); ok {
+	err := n.Witness.Remove(ctx, pair)
+	if r, ok := n.Witness.(registry.Registry); ok {
 		err = errors.Join(err, r.ForgetPair(ctx, pair))
 	}
 	return err

@@ -125,7 +125,7 @@ func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 }
 
 // Remove deletes the record of a VM. A missing record is no error. Remove takes no lock, because a
-// full file system might refuse the lock file. [Arbiter] says when a record may be removed.
+// full file system might refuse the lock file. [Witness] says when a record may be removed.
 func (f *File) Remove(_ context.Context, pair string) error {
 	path, err := f.path(pair)
 	if err != nil {

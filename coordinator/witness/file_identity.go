@@ -39,7 +39,7 @@ func (e *OtherDirectoryError) Error() string {
 	return fmt.Sprintf("%s is not the record directory that this host has used: mount its file system, or correct arbiter.file.path; %s", e.Dir, e.Kept.Cure())
 }
 
-// ID implements Arbiter.
+// ID implements Witness.
 func (f *File) ID() string {
 	f.identity.mu.Lock()
 	defer f.identity.mu.Unlock()

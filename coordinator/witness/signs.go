@@ -15,7 +15,7 @@ import (
 // directory. Two hosts that miss each other's heartbeats write such signs to find out whether the
 // other host is alive.
 
-// ExchangeSigns implements Arbiter. It writes the sign of life of host from for host to, and
+// ExchangeSigns implements Witness. It writes the sign of life of host from for host to, and
 // returns the last sign in the opposite direction, or nil if there is none.
 func (f *File) ExchangeSigns(_ context.Context, from, to string, sign []byte) ([]byte, error) {
 	locate := func(from, to string) string { return filepath.Join(f.dir, url.PathEscape(from+"@"+to)+".sign") }

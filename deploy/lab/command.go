@@ -215,7 +215,7 @@ func labFlags(c *cobra.Command, opt *Options) {
 	f.BoolVar(&opt.Crashes, "on-crash-reboot", false, "reboot the VM when it crashes or hangs")
 	f.BoolVar(&opt.Screen, "screen", false, "give the lab's VM a screen and a keyboard; that of --image always has them")
 	f.IntVar(&opt.Paths, "paths", 1, "wires between the hosts: 1, or 2 with one more for heartbeats")
-	f.StringVar(&opt.Arbiter, "arbiter", "file", "where the ownership record is: file (a directory) or etcd (real members)")
+	f.StringVar(&opt.Witness, "arbiter", "file", "where the ownership record is: file (a directory) or etcd (real members)")
 	f.IntVar(&opt.Members, "members", 1, "members of etcd: 1 or 3")
 	f.DurationVar(&opt.Timeout, "heartbeat-timeout", defaultTimeout, "silence after which a host counts as lost")
 	f.DurationVar(&opt.Hold, "hold", 0, "least time that an answer waits for the secondary's, for slow hosts (hold.min)")

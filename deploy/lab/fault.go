@@ -33,16 +33,16 @@ const (
 	Isolate      = "isolate"
 	CutPath      = "cut-path"
 	CutLAN       = "cut-lan"
-	CutArbiter   = "cut-arbiter"
+	CutWitness   = "cut-arbiter"
 	Blip         = "blip"
-	StopArbiter  = "stop-arbiter"
-	StartArbiter = "start-arbiter"
+	StopWitness  = "stop-arbiter"
+	StartWitness = "start-arbiter"
 	Heal         = "heal"
 )
 
 // FaultKinds are all faults, and the ways to mend them.
 var FaultKinds = []string{KillQEMU, KillNode, CutPower, KillColod, RestartColod, FreezeQEMU, ThawQEMU, MuteVM, UnmuteVM, FreezeColod, ThawColod,
-	Partition, Isolate, CutPath, CutLAN, CutArbiter, Blip, StopArbiter, StartArbiter, SlowDisk, HangDisk, FillDisk, FailDisk, StarveQEMU, Heal}
+	Partition, Isolate, CutPath, CutLAN, CutWitness, Blip, StopWitness, StartWitness, SlowDisk, HangDisk, FillDisk, FailDisk, StarveQEMU, Heal}
 
 // AllPaths as Fault.Path means every path between the hosts.
 const AllPaths = -1
@@ -113,7 +113,7 @@ func (l *Lab) checkFault(f Fault) error {
 	if f.Path < AllPaths || f.Path >= len(l.paths()) {
 		return fmt.Errorf("make fault %s: there is no path %d: this lab has %d between its hosts, counted from 0 (lab up --paths)", f.Kind, f.Path, len(l.paths()))
 	}
-	if f.Kind == StopArbiter || f.Kind == StartArbiter || f.Kind == CutArbiter {
+	if f.Kind == StopWitness || f.Kind == StartWitness || f.Kind == CutWitness {
 		if len(l.Members()) == 0 {
 			return fmt.Errorf("make fault %s: the witness of this lab is a directory: lab up --arbiter etcd makes one that can fail", f.Kind)
 		}
@@ -171,18 +171,18 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	case CutLAN:
 		// The host sees it, as with a cable that is pulled.
 		return fmt.Sprintf("pulled host %s's cable to the clients", f.Node), ip(ctx, "-n", l.ns(sw), "link", "set", lanNet.port(f.Node), "down")
-	case CutArbiter:
-		return l.cutArbiter(ctx, f.Node, f.Member)
+	case CutWitness:
+		return l.cutWitness(ctx, f.Node, f.Member)
 	case Blip:
 		return l.blip(ctx, f.Path, f.For)
 	case SlowDisk, HangDisk, FillDisk, FailDisk:
 		return l.sickenDisk(ctx, f)
 	case StarveQEMU:
 		return l.starveQEMU(f.Node)
-	case StopArbiter:
-		return l.stopArbiter(f.Member)
-	case StartArbiter:
-		return l.startArbiter(ctx, f.Member)
+	case StopWitness:
+		return l.stopWitness(f.Member)
+	case StartWitness:
+		return l.startWitness(ctx, f.Member)
 	default:
 		return l.heal(ctx, f.Node)
 	}
@@ -365,9 +365,9 @@ func (l *Lab) blip(ctx context.Context, path int, long time.Duration) (string, e
 	return fmt.Sprintf("%s for %s", said, long), err
 }
 
-// cutArbiter cuts wires to the witness: a member's, a host's, or with neither
+// cutWitness cuts wires to the witness: a member's, a host's, or with neither
 // those of all hosts.
-func (l *Lab) cutArbiter(ctx context.Context, node, member string) (string, error) {
+func (l *Lab) cutWitness(ctx context.Context, node, member string) (string, error) {
 	hosts := l.Nodes()
 	if node != "" {
 		hosts = []string{node}
@@ -376,7 +376,7 @@ func (l *Lab) cutArbiter(ctx context.Context, node, member string) (string, erro
 		hosts = []string{member}
 	}
 	for _, h := range hosts {
-		if err := l.setWire(ctx, arbiterNet, h, false); err != nil {
+		if err := l.setWire(ctx, witnessNet, h, false); err != nil {
 			return "", err
 		}
 	}
@@ -411,12 +411,12 @@ const healedWires = "repaired the wires"
 func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 	said := []string{healedWires}
 	for _, m := range l.Members() {
-		if err := l.setWire(ctx, arbiterNet, m, true); err != nil {
+		if err := l.setWire(ctx, witnessNet, m, true); err != nil {
 			return "", err
 		}
 	}
 	if len(l.Members()) > 0 && node == "" {
-		started, err := l.startArbiter(ctx, "")
+		started, err := l.startWitness(ctx, "")
 		if err != nil {
 			return "", err
 		}

@@ -90,8 +90,8 @@ type Options struct {
 	Registered bool `json:"Registered"`
 	// Paths between the hosts: 1, or 2 with a second wire for heartbeats.
 	Paths int `json:"Paths"`
-	// Arbiter is "file", a directory, or "etcd"; Members of etcd are 1 or 3.
-	Arbiter string `json:"Arbiter"`
+	// Witness is "file", a directory, or "etcd"; Members of etcd are 1 or 3.
+	Witness string `json:"Arbiter"`
 	Members int    `json:"Members"`
 	// Quota is how many bytes etcd's database may have; 0: etcd's own.
 	Quota int64 `json:"Quota"`
@@ -267,7 +267,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	opt.Mode, opt.SMP, opt.Memory = cmp.Or(opt.Mode, "lockstep"), cmp.Or(opt.SMP, 1), cmp.Or(opt.Memory, "256M")
 	opt.LogLevel, opt.Encryption = cmp.Or(opt.LogLevel, "info"), cmp.Or(opt.Encryption, "plain")
 	if opt.Defaults {
-		opt.Encryption, opt.Arbiter = "tls", "etcd"
+		opt.Encryption, opt.Witness = "tls", "etcd"
 	}
 	if err := opt.complete(); err != nil {
 		return nil, err
@@ -414,7 +414,7 @@ func (l *Lab) claim(opt Options) error {
 		return fmt.Errorf("bring lab up: %w", err)
 	}
 	boot, _ := procstat.Boot()
-	if opt.Arbiter != "etcd" {
+	if opt.Witness != "etcd" {
 		opt.Members, opt.Quota = 0, 0
 	}
 	l.state = state{Options: opt, PID: os.Getpid(), Boot: boot}
@@ -423,7 +423,7 @@ func (l *Lab) claim(opt Options) error {
 
 // complete fills in and checks what hosts the lab is to have.
 func (opt *Options) complete() error {
-	opt.Arbiter, opt.Timeout = cmp.Or(opt.Arbiter, "file"), cmp.Or(opt.Timeout, defaultTimeout)
+	opt.Witness, opt.Timeout = cmp.Or(opt.Witness, "file"), cmp.Or(opt.Timeout, defaultTimeout)
 	for _, f := range []struct {
 		name     string
 		v        *int
@@ -436,8 +436,8 @@ func (opt *Options) complete() error {
 			return fmt.Errorf("bring lab up: %d %s: want %d to %d", *f.v, f.name, f.def, f.top)
 		}
 	}
-	if opt.Arbiter != "file" && opt.Arbiter != "etcd" {
-		return fmt.Errorf("bring lab up: --arbiter %q: want file or etcd", opt.Arbiter)
+	if opt.Witness != "file" && opt.Witness != "etcd" {
+		return fmt.Errorf("bring lab up: --arbiter %q: want file or etcd", opt.Witness)
 	}
 	if opt.Router {
 		if opt.VMs > 1 || opt.Own != nil {
@@ -460,7 +460,7 @@ func (opt *Options) complete() error {
 		}
 	}
 	if opt.Native {
-		opt.Arbiter = "file"
+		opt.Witness = "file"
 	}
 	if opt.Own != nil {
 		if opt.Own.UEFI && opt.Native {
@@ -482,7 +482,7 @@ func (opt *Options) complete() error {
 			return fmt.Errorf("bring lab up: release of host %s: %q is not the absolute path of a program", node, program)
 		}
 	}
-	if opt.Registered && (opt.Nodes < 3 || opt.Arbiter != "etcd") {
+	if opt.Registered && (opt.Nodes < 3 || opt.Witness != "etcd") {
 		return errors.New("bring lab up: a registered spare needs a third host and etcd (--nodes 3 --arbiter etcd)")
 	}
 	if opt.Members == 2 {

@@ -252,7 +252,7 @@ func (l *Lab) startPair(ctx context.Context) error {
 	if err := authority.Save(filepath.Join(l.dir, "ca.pem"), filepath.Join(l.dir, "ca.key")); err != nil {
 		return err
 	}
-	if err := l.createArbiter(ctx, authority); err != nil {
+	if err := l.createWitness(ctx, authority); err != nil {
 		return err
 	}
 	for _, node := range l.Nodes() {

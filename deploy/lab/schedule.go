@@ -112,7 +112,7 @@ func choices(t terms) []choice {
 		all = append(all, choice{CutPath, nil, 3, [2]time.Duration{sec, 6 * sec}})
 	}
 	if t.members > 0 {
-		all = append(all, choice{StopArbiter, nil, 3, [2]time.Duration{sec, 10 * sec}}, choice{CutArbiter, nil, 2, [2]time.Duration{sec, 10 * sec}})
+		all = append(all, choice{StopWitness, nil, 3, [2]time.Duration{sec, 10 * sec}}, choice{CutWitness, nil, 2, [2]time.Duration{sec, 10 * sec}})
 	}
 	if t.nodes > 2 {
 		all = append(all, choice{KillNode, []string{roleSpare}, 1, [2]time.Duration{0, 5 * sec}}, choice{opMigrate, nil, 2, [2]time.Duration{}})
@@ -160,7 +160,7 @@ func step(seed uint64, n int, t terms) Step {
 		s.Also, s.After = also, after
 	}
 	away := rng.IntN(10)
-	if t.members > 0 && s.What != StopArbiter && s.What != CutArbiter && away < 3 {
+	if t.members > 0 && s.What != StopWitness && s.What != CutWitness && away < 3 {
 		s.Away = []string{"stopped", "cut off", "one"}[away]
 		if s.Away == "one" && t.members < 3 {
 			s.Away = "stopped"

@@ -39,7 +39,7 @@ func TestScheduleKeepsToItsTerms(t *testing.T) {
 	for n := 1; n <= 2000; n++ {
 		s := step(1, n, poor)
 		switch {
-		case s.What == CutPath, s.What == StopArbiter, s.What == CutArbiter, s.What == opMigrate, s.On == roleSpare, s.Away != "", s.Path > 0:
+		case s.What == CutPath, s.What == StopWitness, s.What == CutWitness, s.What == opMigrate, s.On == roleSpare, s.Away != "", s.Path > 0:
 			t.Fatalf("step %d: %+v", n, s)
 		}
 	}

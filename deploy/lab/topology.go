@@ -134,7 +134,7 @@ var (
 	lanNet     = network{"lan", "brc", "lan0", 1}
 	replNet    = network{"repl", "brr", "repl0", 2} // path 0 between the hosts
 	pathNet    = network{"path", "brp", "path1", 3} // path 1, if there is one
-	arbiterNet = network{"arb", "bra", "arb0", 4}   // hosts and the members of the witness
+	witnessNet = network{"arb", "bra", "arb0", 4}   // hosts and the members of the witness
 )
 
 func (n network) port(host string) string { return n.name + "-" + host }
@@ -156,7 +156,7 @@ func (l *Lab) nodeNetworks() []network {
 		all = append(all, c.network)
 	}
 	if l.state.Members > 0 {
-		all = append(all, arbiterNet)
+		all = append(all, witnessNet)
 	}
 	return all
 }
@@ -180,7 +180,7 @@ func (l *Lab) networks() map[network][]string {
 		all[n] = l.Nodes()
 	}
 	if l.state.Members > 0 {
-		all[arbiterNet] = append(append([]string(nil), l.Nodes()...), l.Members()...)
+		all[witnessNet] = append(append([]string(nil), l.Nodes()...), l.Members()...)
 	}
 	return all
 }
@@ -193,9 +193,9 @@ func address(n network, host string) string {
 		return fmt.Sprintf("198.51.100.%d", i+1)
 	case n == pathNet && i >= 0:
 		return fmt.Sprintf("203.0.113.%d", i+1)
-	case n == arbiterNet && i >= 0:
+	case n == witnessNet && i >= 0:
 		return fmt.Sprintf("203.0.113.%d", 129+i)
-	case n == arbiterNet:
+	case n == witnessNet:
 		var m int
 		if _, err := fmt.Sscanf(host, "m%d", &m); err == nil {
 			return fmt.Sprintf("203.0.113.%d", 140+m)
@@ -262,7 +262,7 @@ func (l *Lab) createNetwork(ctx context.Context) error {
 			}
 			if a := address(n, host); a != "" {
 				prefix := 24
-				if n == pathNet || n == arbiterNet {
+				if n == pathNet || n == witnessNet {
 					prefix = 25
 				}
 				if err := ipBatch(ctx, l.ns(host), fmt.Sprintf("addr add %s/%d dev %s\nlink set %s up", a, prefix, n.end, n.end)); err != nil {

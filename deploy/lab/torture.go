@@ -93,15 +93,15 @@ const (
 type torture struct {
 	networkBack time.Time // until then, colod may refuse a move to the host whose cable was pulled
 
-	opt     TortureOptions
-	lab     *Lab
-	terms   terms
-	start   time.Time
-	report  *TortureReport
-	session *client.Session
-	usage   *UsageLog
-	witness *wiretap.Witness
-	last    *Status // at the end of the step before
+	opt      TortureOptions
+	lab      *Lab
+	terms    terms
+	start    time.Time
+	report   *TortureReport
+	session  *client.Session
+	usage    *UsageLog
+	observer *wiretap.Observer
+	last     *Status // at the end of the step before
 }
 
 // Torture makes random faults under random, checked load until the time is
@@ -157,12 +157,12 @@ func (t *torture) run(ctx context.Context) error {
 	if len(choices(t.terms)) == 0 {
 		return fmt.Errorf("torture lab: no kind of step is left of %s", strings.Join(t.opt.Only, ", "))
 	}
-	w, err := l.Witness()
+	w, err := l.Observe()
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	t.witness = w
+	t.observer = w
 	if err := l.AwaitState(ctx, "protected"); err != nil {
 		return err
 	}
@@ -305,7 +305,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		return sr
 	}
 	t.unprovoked(t.last, before, fmt.Sprintf("before step %d", s.N))
-	heard, err := t.witness.Report()
+	heard, err := t.observer.Report()
 	if err != nil {
 		sr.Error = err.Error()
 		return sr
@@ -369,7 +369,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		}
 		t.last = after
 		t.turns(heard, &sr)
-		if slices.Contains([]string{opCheckpoint, opPause, StopArbiter, CutArbiter}, s.What) && s.Also == "" {
+		if slices.Contains([]string{opCheckpoint, opPause, StopWitness, CutWitness}, s.What) && s.Also == "" {
 			t.unprovoked(before, after, fmt.Sprintf("in step %d (%s)", s.N, s))
 		}
 	}
@@ -383,7 +383,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 // turns notes how often the primary changed on the wire. More often than the roles did is no error
 // as long as all hosts sent the same bytes, but worth a line.
 func (t *torture) turns(before wiretap.Report, sr *StepReport) {
-	now, err := t.witness.Report()
+	now, err := t.observer.Report()
 	if err != nil {
 		return
 	}
@@ -491,7 +491,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 		said, err = t.lab.Break(ctx, Fault{Kind: Blip, Path: s.Path, For: s.For})
 	case CutPath:
 		said, err = t.lab.Break(ctx, Fault{Kind: CutPath, Path: s.Path})
-	case StopArbiter, CutArbiter:
+	case StopWitness, CutWitness:
 		said, err = t.lab.Break(ctx, Fault{Kind: s.What, Path: AllPaths})
 	case Partition:
 		said, err = t.lab.Break(ctx, Fault{Kind: Partition, Path: AllPaths})
@@ -550,12 +550,12 @@ func (t *torture) victim(role string, st *Status) string {
 
 // sendAway takes the witness away, or a member of it.
 func (t *torture) sendAway(ctx context.Context, how string, n int) error {
-	f := Fault{Kind: StopArbiter, Path: AllPaths}
+	f := Fault{Kind: StopWitness, Path: AllPaths}
 	switch how {
 	case "":
 		return nil
 	case "cut off":
-		f.Kind = CutArbiter
+		f.Kind = CutWitness
 	case "one":
 		f.Member = memberName(n % t.terms.members)
 	}

@@ -19,8 +19,8 @@ import (
 	"colod/deploy/lab/wiretap"
 )
 
-// Witness watches what leaves the lab's hosts towards the clients.
-func (l *Lab) Witness() (w *wiretap.Witness, err error) {
+// Observe watches what leaves the lab's hosts towards the clients.
+func (l *Lab) Observe() (w *wiretap.Observer, err error) {
 	ports := map[string]string{}
 	for _, n := range l.Nodes() {
 		ports[lanNet.port(n)] = n
@@ -58,7 +58,7 @@ said different bytes, nothing leaked and the VM is protected at the end.`,
 			}
 			if show > 0 {
 				t := terms{nodes: max(opt.Lab.Nodes, 2), paths: max(opt.Lab.Paths, 1), only: opt.Only}
-				if opt.Lab.Arbiter == "etcd" {
+				if opt.Lab.Witness == "etcd" {
 					t.members = opt.Lab.Members
 				}
 				for n := max(opt.From, 1); n < max(opt.From, 1)+show; n++ {

@@ -40,7 +40,7 @@ func startThreeHosts(t *testing.T, hosts ...string) *consoleSite {
 	})
 	must.OK(t, err)
 	t.Cleanup(func() { must.OK(t, witness.Close()) })
-	site.ArbiterYAML = fmt.Sprintf("{etcd: {endpoints: [%q], timeout: 5s}}", witness.Endpoints()[0])
+	site.WitnessYAML = fmt.Sprintf("{etcd: {endpoints: [%q], timeout: 5s}}", witness.Endpoints()[0])
 	site.VMYAML = ", screen: true"
 	program, err := exec.LookPath("colod")
 	must.OK(t, err)

@@ -16,7 +16,7 @@ import (
 )
 
 // writeExportedHost makes the files of host a, whose VM guest1 has one disk.
-func writeExportedHost(t *testing.T) (dir string, store witness.Arbiter) {
+func writeExportedHost(t *testing.T) (dir string, store witness.Witness) {
 	dir = t.TempDir()
 	must.OK(t, os.WriteFile(dir+"/disk.raw", make([]byte, 1<<20), 0o600))
 	text := strings.Replace(rightConfig, `{etcd: {endpoints: ["https://198.51.100.11:2379"]}}`, "{file: {shared: true, path: "+dir+"/records}}", 1)

@@ -57,8 +57,8 @@ type RequestOptions struct {
 	Where func() (state pair.State, role pair.Role, why string)
 	// Record returns the ownership record as the pair machine knows it.
 	Record func() witness.Record
-	// Arbiter returns why the witness would not let the ownership record be changed now.
-	Arbiter func(context.Context) error
+	// Witness returns why the witness would not let the ownership record be changed now.
+	Witness func(context.Context) error
 	// Released returns an error if a QEMU that colod has let go still runs the VM here.
 	Released func() error
 	// Ask has the pair machine do something, and waits for the result.

@@ -17,7 +17,7 @@ func TestNoShutdownForARollbackWithoutTheWitness(t *testing.T) {
 	r := &Requests{Disks: savedNode(t, "a")}
 	r.StateDir = t.TempDir()
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
-	r.Arbiter = func(context.Context) error { return away }
+	r.Witness = func(context.Context) error { return away }
 	r.AskIf = func(_ context.Context, a pair.Ask, _ func(*pair.Machine) error) error {
 		return errors.New("the VM was asked to " + string(a.Op))
 	}

@@ -40,7 +40,7 @@ import (
 //
 // Requests (requests.go) has the functions that reach the rest of colod. Where returns the state of
 // the pair machine, which decides what this host does with the VM. Record returns the ownership
-// record, whose Ended says that the VM was shut down. Released and Arbiter are checks: they fail if
+// record, whose Ended says that the VM was shut down. Released and Witness are checks: they fail if
 // a QEMU runs the VM here without colod, or if the witness would not let that record be changed.
 // The parameter tell reports progress to the caller.
 
@@ -157,7 +157,7 @@ func (r *Requests) checkStart(ctx context.Context) error {
 	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.QEMU() != nil {
 		return fmt.Errorf("it would not start again: %w", missing[0])
 	}
-	return r.Arbiter(ctx)
+	return r.Witness(ctx)
 }
 
 // canShutDown reports whether a primary in this state can shut the VM down for a rollback.

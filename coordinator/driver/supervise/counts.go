@@ -11,7 +11,7 @@ import (
 // part.
 
 // partKinds are the kinds of supervised part, as the metrics name them.
-var partKinds = []string{PartAPI, PartArbiter, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", partPace, "path", PartProxy, "run_dir", "setup", PartStateDir, PartStorage, "vm"}
+var partKinds = []string{PartAPI, PartWitness, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", partPace, "path", PartProxy, "run_dir", "setup", PartStateDir, PartStorage, "vm"}
 
 // classifyPart returns the kind of a part. That is the last element for pair/NAME/PART, "path" for
 // node/NAME/PATH, "arbiter-part" for arbiter/NAME, and otherwise the first element.
@@ -22,7 +22,7 @@ func classifyPart(part string) string {
 		return words[len(words)-1]
 	case words[0] == "node" && len(words) > 2:
 		return "path"
-	case words[0] == PartArbiter && len(words) > 1:
+	case words[0] == PartWitness && len(words) > 1:
 		return "arbiter-part"
 	}
 	return words[0]
@@ -52,10 +52,10 @@ func (s *Supervisor) Sample() metrics.Supervision {
 	if p := s.parts[PartStorage]; p != nil {
 		out.StorageLow = p.state == Failed
 	}
-	if a := s.parts[PartArbiter]; a != nil && a.state != New {
-		out.Arbiter = &metrics.Arbiter{Ready: true}
+	if a := s.parts[PartWitness]; a != nil && a.state != New {
+		out.Witness = &metrics.Witness{Ready: true}
 		if a.state == Failed {
-			out.Arbiter = &metrics.Arbiter{Problem: a.reason}
+			out.Witness = &metrics.Witness{Problem: a.reason}
 		}
 	}
 	return out

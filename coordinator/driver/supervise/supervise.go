@@ -77,8 +77,8 @@ func (s *Supervisor) Status() []api.SupervisedPart {
 	return out
 }
 
-// PartArbiter is the witness, as far as a takeover needs it. PartArbiter/NAME is a part of it.
-const PartArbiter = "arbiter"
+// PartWitness is the witness, as far as a takeover needs it. PartWitness/NAME is a part of it.
+const PartWitness = "arbiter"
 
 // PartCertificate is this host's TLS certificate.
 const PartCertificate = "certificate"

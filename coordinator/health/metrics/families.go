@@ -56,7 +56,7 @@ var families = []Family{
 	{"colod_supervision_actions_held_total", Counter, "", nil, "Always 0: no action is held back. The metric is there for dashboards that name it.", func(s sink, n *Snapshot) { s.count(0) }},
 	{"colod_heartbeat_restarts_total", Counter, "", nil, "How often the heartbeat process ended and was restarted.", func(s sink, n *Snapshot) { s.count(n.Supervision.HeartbeatRestarts) }},
 	{"colod_arbiter_ready", Gauge, "", []string{"problem"}, "1 while the witness would accept a takeover. While it is 0, the label has the cause and what to do.", func(s sink, n *Snapshot) {
-		if a := n.Supervision.Arbiter; a != nil {
+		if a := n.Supervision.Witness; a != nil {
 			s.flag(a.Ready, a.Problem)
 		}
 	}},

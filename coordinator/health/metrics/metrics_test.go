@@ -39,7 +39,7 @@ func sample() Snapshot {
 		Node: "a", Version: "1.0", Since: time.Unix(1000, 0), CertExpires: time.Unix(2000, 500e6), EtcdExpires: map[string]time.Time{"192.0.2.1:2379": time.Unix(3000, 0)}, EventsLost: 1,
 		TokenExpires: map[string]time.Time{"prometheus": time.Unix(4000, 0)},
 		Supervision: Supervision{Parts: map[string]uint64{"ok": 9, "failed": 1}, Failures: map[string]uint64{"vm": 2, "path": 0},
-			Actions: map[string]uint64{"vm": 3}, HeartbeatRestarts: 1, Arbiter: &Arbiter{Problem: "it is full: empty it"}},
+			Actions: map[string]uint64{"vm": 3}, HeartbeatRestarts: 1, Witness: &Witness{Problem: "it is full: empty it"}},
 		Peers: []api.Peer{{Node: "b", Up: true, RTTUS: 250, Paths: []api.PeerPath{{Up: true, RTTP50US: 1000, Lost: 3}, {Path: 1}}}, {Node: "c"}},
 		Pairs: []Pair{{
 			Status: &api.PairStatus{

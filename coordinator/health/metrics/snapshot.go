@@ -33,13 +33,13 @@ type Supervision struct {
 	Parts             map[string]uint64 // by state
 	Failures, Actions map[string]uint64 // by kind of part
 	HeartbeatRestarts uint64            // restarts of the heartbeat process
-	Arbiter           *Arbiter          // nil: not known yet
+	Witness           *Witness          // nil: not known yet
 	// StorageLow says that a file system of the images or of state_dir is nearly full.
 	StorageLow bool
 }
 
-// Arbiter says whether the witness is ready for a takeover.
-type Arbiter struct {
+// Witness says whether the witness is ready for a takeover.
+type Witness struct {
 	Ready   bool
 	Problem string // the cause and its fix, in one sentence; "" while Ready
 }

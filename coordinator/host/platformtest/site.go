@@ -29,7 +29,7 @@ type Site struct {
 	Addr  map[string]string // by host
 
 	Nodes       []string // the VM's hosts; a and b if it is empty. The others are spares
-	ArbiterYAML string   // the witness in the configuration; a file if it is empty
+	WitnessYAML string   // the witness in the configuration; a file if it is empty
 	PairYAML    string   // further lines of the VM's configuration; {dir} is the host's directory
 	VMYAML      string   // further keys below vm, each after a comma
 	NetworkYAML string   // the VM's network, if it is not one card
@@ -94,7 +94,7 @@ func (s *Site) WriteCerts(node, name string, ca *certs.Authority) {
 func (s *Site) Config(node string) *config.Config {
 	s.T.Helper()
 	dir := filepath.Join(s.Dir, node)
-	arb := s.ArbiterYAML
+	arb := s.WitnessYAML
 	if arb == "" {
 		arb = fmt.Sprintf("{file: {path: %s/arbiter}}", s.Dir)
 	}

@@ -22,7 +22,7 @@ import (
 
 // Report is what a host knows of its witness.
 type Report struct {
-	Arbiter string           `json:"arbiter"` // identity of the witness that it uses; "": none yet
+	Witness string           `json:"arbiter"` // identity of the witness that it uses; "": none yet
 	Records []witness.Record `json:"records"` // the newest ownership record of each VM
 	Alone   []string         `json:"alone"`   // the VMs that run unprotected on that host
 	Peers   []string         `json:"peers"`   // the other hosts that it knows
@@ -71,7 +71,7 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 	for _, name := range s.listNodes() {
 		// All hosts must move to a witness without an identity. Otherwise only those must that have
 		// used another witness.
-		if id := s.reports[name].Arbiter; c.ID == "" || id != c.ID && id != "" {
+		if id := s.reports[name].Witness; c.ID == "" || id != c.ID && id != "" {
 			answer.Moved = append(answer.Moved, name)
 		}
 	}
@@ -178,10 +178,10 @@ func (s *survey) findLastWitness() (last string, err error) {
 	for _, name := range s.listNodes() {
 		switch r := s.reports[name]; {
 		case len(r.Records) == 0:
-		case last != "" && !IsSameLineage(last, r.Arbiter):
+		case last != "" && !IsSameLineage(last, r.Witness):
 			return "", fmt.Errorf("hosts %s and %s have used different witnesses, so their records cannot be compared: %s", user, name, manualWay)
-		case last == "" || RankInLineage(r.Arbiter) > RankInLineage(last):
-			last, user = r.Arbiter, name
+		case last == "" || RankInLineage(r.Witness) > RankInLineage(last):
+			last, user = r.Witness, name
 		}
 	}
 	return last, nil
@@ -235,10 +235,10 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 	switch {
 	case c.Reserved != move.To:
 		return errors.New("it reaches another etcd: compare the arbiter section of colod.yaml on all hosts")
-	case r.Arbiter == move.To, len(r.Records) == 0:
+	case r.Witness == move.To, len(r.Records) == 0:
 		// The host has moved already, or knows no record that the move could lose.
 		return nil
-	case !IsSameLineage(r.Arbiter, move.To) || RankInLineage(move.To) <= RankInLineage(r.Arbiter):
+	case !IsSameLineage(r.Witness, move.To) || RankInLineage(move.To) <= RankInLineage(r.Witness):
 		return errors.New("this etcd is not a successor of the one that it has used. A witness that was replaced must stay off; otherwise " + manualWay)
 	case !c.IsHeir():
 		// The new witness is not filled yet, so it will get this host's records too.

@@ -10,7 +10,7 @@ import (
 )
 
 func reportGeneration(id string, generation uint64) Report {
-	return Report{Arbiter: id, Records: []witness.Record{{Pair: "g", Generation: generation, Primary: "b"}}}
+	return Report{Witness: id, Records: []witness.Record{{Pair: "g", Generation: generation, Primary: "b"}}}
 }
 
 // lateSite has a host b that wins a swap at the old witness between the first question and its

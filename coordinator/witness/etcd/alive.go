@@ -20,9 +20,9 @@ import (
 // aliveFor is how long after its last sign of life a host is taken to be alive.
 const aliveFor = 30 * time.Second
 
-func (a *Arbiter) aliveKey(node string) string { return a.cfg.Prefix + "/alive/" + node }
+func (a *Witness) aliveKey(node string) string { return a.cfg.Prefix + "/alive/" + node }
 
-// own is what this Arbiter has written to the registry for one host: the host's entry, and its
+// own is what this Witness has written to the registry for one host: the host's entry, and its
 // views. A view is what the host reports of one VM. An entry that has not changed is not written
 // again.
 type own struct {
@@ -35,7 +35,7 @@ type own struct {
 
 // own returns what was written for a host, and creates the entry if needed. The caller holds
 // a.register.
-func (a *Arbiter) own(node string) *own {
+func (a *Witness) own(node string) *own {
 	o := a.owns[node]
 	if o == nil {
 		o = &own{views: map[string]registry.View{}, revisions: map[string]int64{}}
@@ -47,7 +47,7 @@ func (a *Arbiter) own(node string) *own {
 // renewSignOfLife renews the host's sign of life. It also looks for entries that are no longer as
 // they were written from here, such as after colod host remove, and forgets their revisions, so
 // that they are written again.
-func (a *Arbiter) renewSignOfLife(ctx context.Context, node string, o *own) error {
+func (a *Witness) renewSignOfLife(ctx context.Context, node string, o *own) error {
 	type found struct {
 		alive     bool // the sign of life still had o.lease, which is renewed now
 		revisions map[string]int64
@@ -109,8 +109,8 @@ func renew(ctx context.Context, e *endpoint, lease int64) (bool, error) {
 	return res.GetTTL() > 0, err
 }
 
-// seenAlive notes the signs of life in kvs, and returns when this Arbiter last saw each host alive.
-func (a *Arbiter) seenAlive(kvs []*mvccpb.KeyValue) map[string]time.Time {
+// seenAlive notes the signs of life in kvs, and returns when this Witness last saw each host alive.
+func (a *Witness) seenAlive(kvs []*mvccpb.KeyValue) map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, kv := range kvs {

@@ -30,7 +30,7 @@ func TestRegistryDoesNotGrow(t *testing.T) {
 		must.OK(t, a.RegisterNode(ctx, n))
 		must.OK(t, a.Publish(ctx, v))
 	}
-	seen := func(by *Arbiter) (node, view time.Time) {
+	seen := func(by *Witness) (node, view time.Time) {
 		t.Helper()
 		nodes, err := by.Nodes(ctx)
 		if err != nil || len(nodes) != 1 {

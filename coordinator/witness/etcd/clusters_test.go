@@ -79,7 +79,7 @@ func (n *node) dial(ctx context.Context, addr string, dial func(ctx context.Cont
 }
 
 // open opens the witness of a host whose configuration names the endpoints, in this order.
-func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string) *Arbiter {
+func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string) *Witness {
 	t.Helper()
 	return c.right.open(t, func(cfg *Config) {
 		cfg.Endpoints, cfg.Kept = endpoints, witness.Kept(kept)
@@ -92,7 +92,7 @@ func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string)
 	})
 }
 
-func claim(a *Arbiter, node string) func(context.Context) error {
+func claim(a *Witness, node string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_, err := a.Swap(ctx, witness.Record{}, record("p", 1, node, ""))
 		if errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
@@ -156,7 +156,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 		}
 	}
 	// this colod, the next, and the next with another configuration
-	for _, x := range []*Arbiter{a, c.open(t, &n, kept, list...), c.open(t, &n, kept, wrong)} {
+	for _, x := range []*Witness{a, c.open(t, &n, kept, list...), c.open(t, &n, kept, wrong)} {
 		n.reach("3379")
 		refusedWith(t, "read at the wrong one", func(ctx context.Context) error { _, err := x.Get(ctx, "p"); return err }, "remove "+kept)
 		refusedWith(t, "swap at the wrong one", func(ctx context.Context) error {

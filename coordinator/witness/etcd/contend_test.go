@@ -23,7 +23,7 @@ func TestTwoContenders(t *testing.T) {
 	winners := map[uint64][]string{} // by generation: who was told that it has won
 	maybe := map[uint64][]string{}   // who was told that nobody knows
 	var unknown, lost, failed int
-	run := func(node string, a *Arbiter, rng *rand.Rand) {
+	run := func(node string, a *Witness, rng *rand.Rand) {
 		cur := witness.Record{}
 		for cur.Generation < generations {
 			next := record("p", cur.Generation+1, node, "")

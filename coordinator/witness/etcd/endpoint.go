@@ -40,7 +40,7 @@ const (
 // endpoint is one etcd member, with a client of its own. So ask, and not gRPC's balancer, decides
 // which member is asked and when the next one is.
 type endpoint struct {
-	index  int    // in Arbiter.endpoints
+	index  int    // in Witness.endpoints
 	place  *place // the member's present URL
 	client *clientv3.Client
 	kv     clientv3.KV

@@ -128,7 +128,7 @@ func (e *FewError) Error() string {
 
 // failure makes an *Error from the endpoints' errors, which failures has by endpoint index. cause
 // is why the operation was given up, and may be nil.
-func (a *Arbiter) failure(failures []error, cause error) error {
+func (a *Witness) failure(failures []error, cause error) error {
 	e := &Error{ended: cause}
 	for i, err := range failures {
 		if err != nil {
@@ -173,7 +173,7 @@ type notDoneError struct{ error }
 func (e notDoneError) Unwrap() error { return e.error }
 
 // explain adds to an error of etcd, gRPC or TLS what an operator can do about it.
-func (a *Arbiter) explain(endpoint string, err error) EndpointError {
+func (a *Witness) explain(endpoint string, err error) EndpointError {
 	e := EndpointError{Endpoint: endpoint, Cause: err}
 	text := err.Error()
 	has := func(s string) bool { return strings.Contains(text, s) }
@@ -228,7 +228,7 @@ func (a *Arbiter) explain(endpoint string, err error) EndpointError {
 }
 
 // grant returns the fix for a host that lacks permissions in etcd.
-func (a *Arbiter) grant() string {
+func (a *Witness) grant() string {
 	return "grant the user of this host's certificate read and write on keys that begin with " + a.cfg.Prefix + "/"
 }
 

@@ -94,9 +94,9 @@ const (
 // maxEndpoints is more than any sensible cluster has members.
 const maxEndpoints = 16
 
-// Arbiter is an open connection to the etcd cluster that serves as the witness. It is safe for use
+// Witness is an open connection to the etcd cluster that serves as the witness. It is safe for use
 // by many goroutines.
-type Arbiter struct {
+type Witness struct {
 	cfg       Config
 	files     *certs.Files // nil without TLS
 	endpoints []*endpoint
@@ -129,8 +129,8 @@ type state struct {
 }
 
 var (
-	_ witness.Arbiter   = (*Arbiter)(nil)
-	_ registry.Registry = (*Arbiter)(nil)
+	_ witness.Witness   = (*Witness)(nil)
+	_ registry.Registry = (*Witness)(nil)
 )
 
 var prefixForm = lazyre.New(`^(/[A-Za-z0-9._-]+)+$`)
@@ -138,7 +138,7 @@ var prefixForm = lazyre.New(`^(/[A-Za-z0-9._-]+)+$`)
 // Open checks the configuration and begins to connect. An etcd that is unreachable is no error
 // here, as colod must be able to start and to adopt its VMs meanwhile: see Check. ctx is for
 // opening only.
-func Open(ctx context.Context, cfg Config) (*Arbiter, error) {
+func Open(ctx context.Context, cfg Config) (*Witness, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("open etcd: %w", err)
 	}
@@ -157,8 +157,8 @@ func Open(ctx context.Context, cfg Config) (*Arbiter, error) {
 }
 
 // connect is Open for a configuration that is complete.
-func connect(ctx context.Context, cfg Config, files *certs.Files) (*Arbiter, error) {
-	a := &Arbiter{cfg: cfg, files: files, seen: map[string]state{}, alive: map[string]time.Time{}, ends: map[string]time.Time{}, owns: map[string]*own{}}
+func connect(ctx context.Context, cfg Config, files *certs.Files) (*Witness, error) {
+	a := &Witness{cfg: cfg, files: files, seen: map[string]state{}, alive: map[string]time.Time{}, ends: map[string]time.Time{}, owns: map[string]*own{}}
 	// Load the identity of the cluster that this host has used before, if it has used one.
 	if err := a.remember(); err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func (c *Config) complete() error {
 }
 
 // Close ends every operation under way and all connections. Records stay.
-func (a *Arbiter) Close() error {
+func (a *Witness) Close() error {
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
@@ -225,7 +225,7 @@ func (a *Arbiter) Close() error {
 
 // begin counts a goroutine that Close waits for; it reports false after Close. After true, the
 // caller must call a.work.Done.
-func (a *Arbiter) begin() bool {
+func (a *Witness) begin() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -236,7 +236,7 @@ func (a *Arbiter) begin() bool {
 }
 
 // bounded gives an operation its deadline, and ends it with Close.
-func (a *Arbiter) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func (a *Witness) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	cancelTimeout := func() {}
 	if _, ok := ctx.Deadline(); !ok {
 		ctx, cancelTimeout = context.WithTimeout(ctx, a.cfg.Timeout)
@@ -248,9 +248,9 @@ func (a *Arbiter) bounded(ctx context.Context) (context.Context, context.CancelF
 
 // Keys in etcd. registry.go lists those of the registry.
 
-func (a *Arbiter) identityKey() string { return a.cfg.Prefix + "/identity" }
+func (a *Witness) identityKey() string { return a.cfg.Prefix + "/identity" }
 
-func (a *Arbiter) recordKey(pair string) string { return a.cfg.Prefix + "/pairs/" + pair + "/record" }
+func (a *Witness) recordKey(pair string) string { return a.cfg.Prefix + "/pairs/" + pair + "/record" }
 
 var nameForm = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
 

@@ -28,7 +28,7 @@ type outcome[T any] struct {
 //
 // The error is an *Error. left reports whether a request that has no good answer may have been, or
 // may still be, carried out.
-func ask[T any](ctx context.Context, a *Arbiter, question func(context.Context, *endpoint) (T, error)) (v T, left bool, err error) {
+func ask[T any](ctx context.Context, a *Witness, question func(context.Context, *endpoint) (T, error)) (v T, left bool, err error) {
 	if !a.begin() {
 		return v, false, errClosed
 	}

@@ -47,8 +47,8 @@ func parseIdentity(s string) (identity, error) {
 	return identity{token, n}, nil
 }
 
-// ID implements witness.Arbiter.
-func (a *Arbiter) ID() string {
+// ID implements witness.Witness.
+func (a *Witness) ID() string {
 	if id := a.settled(); id.known() {
 		return id.String()
 	}
@@ -56,7 +56,7 @@ func (a *Arbiter) ID() string {
 }
 
 // settled returns the identity of the cluster in use. It is not known before the first contact.
-func (a *Arbiter) settled() identity {
+func (a *Witness) settled() identity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.identity
@@ -64,7 +64,7 @@ func (a *Arbiter) settled() identity {
 
 // settle makes id the only cluster whose answers count, unless a cluster was chosen already. It
 // returns the chosen cluster.
-func (a *Arbiter) settle(id identity) identity {
+func (a *Witness) settle(id identity) identity {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.identity.known() {
@@ -75,7 +75,7 @@ func (a *Arbiter) settle(id identity) identity {
 }
 
 // remember loads the identity of the cluster that this host used before colod was restarted.
-func (a *Arbiter) remember() error {
+func (a *Witness) remember() error {
 	kept, err := a.cfg.Kept.Read()
 	if err != nil || kept == "" {
 		return err
@@ -90,7 +90,7 @@ func (a *Arbiter) remember() error {
 }
 
 // keep writes the identity where the next colod finds it.
-func (a *Arbiter) keep() error {
+func (a *Witness) keep() error {
 	a.keeping.Lock()
 	defer a.keeping.Unlock()
 	if id := a.settled(); id.known() && !a.keeps.Load() {
@@ -141,7 +141,7 @@ func sameIdentity(want identity, kv *mvccpb.KeyValue) error {
 
 // identify asks one endpoint which cluster it belongs to. The read is linearizable: a member that
 // is cut off from the others does not answer it.
-func (a *Arbiter) identify(ctx context.Context, e *endpoint) (identity, error) {
+func (a *Witness) identify(ctx context.Context, e *endpoint) (identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Attempt)
 	defer cancel()
 	e.wake()
@@ -159,7 +159,7 @@ func (a *Arbiter) identify(ctx context.Context, e *endpoint) (identity, error) {
 }
 
 // assignToken gives the endpoint's cluster a token, unless it has one.
-func (a *Arbiter) assignToken(ctx context.Context, e *endpoint) error {
+func (a *Witness) assignToken(ctx context.Context, e *endpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Attempt)
 	defer cancel()
 	_, err := e.kv.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(a.identityKey()), "=", 0)).

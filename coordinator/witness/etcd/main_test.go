@@ -83,7 +83,7 @@ func (c *cluster) config(t *testing.T) Config {
 }
 
 // open opens a witness, until the test ends.
-func (c *cluster) open(t *testing.T, change ...func(*Config)) *Arbiter {
+func (c *cluster) open(t *testing.T, change ...func(*Config)) *Witness {
 	t.Helper()
 	cfg := c.config(t)
 	for _, f := range change {
@@ -114,7 +114,7 @@ func record(pair string, generation uint64, primary, secondary string) witness.R
 }
 
 // won makes a swap that has to be won.
-func won(t *testing.T, a *Arbiter, prev, next witness.Record) witness.Record {
+func won(t *testing.T, a *Witness, prev, next witness.Record) witness.Record {
 	t.Helper()
 	got, err := a.Swap(within(t, longEnough), prev, next)
 	must.OK(t, err)
@@ -124,7 +124,7 @@ func won(t *testing.T, a *Arbiter, prev, next witness.Record) witness.Record {
 	return got
 }
 
-func holds(t *testing.T, a *Arbiter, want witness.Record) {
+func holds(t *testing.T, a *Witness, want witness.Record) {
 	t.Helper()
 	got, err := a.Get(within(t, longEnough), want.Pair)
 	must.OK(t, err)
@@ -134,7 +134,7 @@ func holds(t *testing.T, a *Arbiter, want witness.Record) {
 }
 
 // leader is the index of the member that leads.
-func (c *cluster) leader(t *testing.T, a *Arbiter) int {
+func (c *cluster) leader(t *testing.T, a *Witness) int {
 	t.Helper()
 	// On a busy machine the members may be about to elect another leader.
 	for deadline := time.Now().Add(longEnough); ; time.Sleep(20 * time.Millisecond) {

@@ -25,7 +25,7 @@ import (
 // Parts returns a check for each member, for this host's certificate, and for the file that keeps
 // the cluster's identity. A cluster works with a majority of its members, so a failed member is
 // only a warning as long as Ready succeeds.
-func (a *Arbiter) Parts() []witness.Part {
+func (a *Witness) Parts() []witness.Part {
 	var parts []witness.Part
 	for _, e := range a.endpoints {
 		parts = append(parts, witness.Part{Name: e.place.getHost(), Check: func(ctx context.Context) error { return a.checkMember(ctx, e) }})
@@ -39,8 +39,8 @@ func (a *Arbiter) Parts() []witness.Part {
 	return parts
 }
 
-// CertificateEnds implements witness.Arbiter.
-func (a *Arbiter) CertificateEnds() map[string]time.Time {
+// CertificateEnds implements witness.Witness.
+func (a *Witness) CertificateEnds() map[string]time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.ends)
@@ -48,7 +48,7 @@ func (a *Arbiter) CertificateEnds() map[string]time.Time {
 
 // checkMember asks one member over a new connection. The existing connection says nothing about
 // certificates that have expired, or were replaced, since it was made.
-func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
+func (a *Witness) checkMember(ctx context.Context, e *endpoint) error {
 	if !a.begin() {
 		return errClosed
 	}
@@ -72,7 +72,7 @@ func (a *Arbiter) checkMember(ctx context.Context, e *endpoint) error {
 
 // probeMember connects to a member again, and checks its cluster's identity and the expiry of its
 // certificate.
-func (a *Arbiter) probeMember(ctx context.Context, e *endpoint) error {
+func (a *Witness) probeMember(ctx context.Context, e *endpoint) error {
 	fresh, err := newEndpoint(ctx, e.index, e.place.getURL(), a.cfg, a.files, &a.number, zap.NewNop())
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (a *Arbiter) probeMember(ctx context.Context, e *endpoint) error {
 // moved returns the client URLs of the cluster's members if this endpoint is none of them, as after
 // a member was replaced. It asks the other endpoints for the list, and returns nil if it cannot
 // tell.
-func (a *Arbiter) moved(ctx context.Context, e *endpoint) []string {
+func (a *Witness) moved(ctx context.Context, e *endpoint) []string {
 	for _, o := range a.endpoints {
 		if o == e {
 			continue
@@ -132,7 +132,7 @@ func sameHost(a, b string) bool {
 	return errX == nil && errY == nil && x.Host == y.Host
 }
 
-func (a *Arbiter) checkCertificate(context.Context) error {
+func (a *Witness) checkCertificate(context.Context) error {
 	if _, err := a.files.Reload(); err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func (p *place) connect(ctx context.Context, _ string) (conn net.Conn, err error
 }
 
 // listURLs returns the present URLs of the endpoints.
-func (a *Arbiter) listURLs() (urls []string) {
+func (a *Witness) listURLs() (urls []string) {
 	for _, e := range a.endpoints {
 		urls = append(urls, e.place.getURL())
 	}
@@ -66,7 +66,7 @@ func (a *Arbiter) listURLs() (urls []string) {
 // Relocate changes the only endpoint to url, if a cluster answers there and save succeeds. The kept
 // identity does not change, so another cluster at url decides nothing until this host has moved to
 // it (see MoveTo).
-func (a *Arbiter) Relocate(ctx context.Context, url string, save func(from, to string) error) error {
+func (a *Witness) Relocate(ctx context.Context, url string, save func(from, to string) error) error {
 	if len(a.endpoints) != 1 {
 		return errors.New("its etcd has several members: change arbiter.etcd.endpoints in colod.yaml, and restart colod")
 	}

@@ -18,7 +18,7 @@ import (
 // Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as
 // any other write: a majority puts it into its logs, and rights, alarms and quota are checked. Then
 // nothing is changed, so the database does not grow.
-func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
+func (a *Witness) Ready(ctx context.Context, pairs ...string) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	if len(pairs) == 0 {
@@ -42,7 +42,7 @@ func (a *Arbiter) Ready(ctx context.Context, pairs ...string) error {
 // tryWrite goes through all steps of a write to the keys, but changes nothing. The map leads from
 // each key to its VM, or to "". tryWrite also checks that the VMs' records are valid, and not older
 // than those seen before.
-func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
+func (a *Witness) tryWrite(ctx context.Context, pairs map[string]string) error {
 	// pin returns the identity of this host's cluster, and chooses that cluster at the first
 	// contact.
 	identity, err := a.pin(ctx)
@@ -94,7 +94,7 @@ func (a *Arbiter) tryWrite(ctx context.Context, pairs map[string]string) error {
 
 // notReady turns an error of Ready into an witness.NotReadyError, if a fix is known. Refused stays
 // set if etcd has answered with a refusal, and is cleared if answers are missing.
-func (a *Arbiter) notReady(err error) error {
+func (a *Witness) notReady(err error) error {
 	n := &witness.NotReadyError{Err: err, Refused: true}
 	var e *Error
 	switch {
@@ -107,7 +107,7 @@ func (a *Arbiter) notReady(err error) error {
 	case errors.Is(err, rpctypes.ErrPermissionDenied), errors.Is(err, rpctypes.ErrUserEmpty):
 		n.Problem, n.Cure = "etcd refuses the writes of this host", a.grant()
 	case !errors.As(err, &e) || len(e.Endpoints) == 0:
-		return err // the error says what to do, or that the Arbiter was closed
+		return err // the error says what to do, or that the Witness was closed
 	case errors.As(err, new(*OtherClusterError)):
 		n.Problem, n.Cure = "this is not the etcd cluster that this host has used", e.cures()
 	case errors.As(err, new(*FewError)):

@@ -40,12 +40,12 @@ func becomes(t *testing.T, what string, ask func(context.Context) error, want st
 	t.Errorf("%s: %v, want %q", what, err, want)
 }
 
-func ready(a *Arbiter, pairs ...string) func(context.Context) error {
+func ready(a *Witness, pairs ...string) func(context.Context) error {
 	return func(ctx context.Context) error { return a.Ready(ctx, pairs...) }
 }
 
 // revision is how often the database was changed.
-func revision(t *testing.T, a *Arbiter) int64 {
+func revision(t *testing.T, a *Witness) int64 {
 	t.Helper()
 	res, err := a.endpoints[0].kv.Get(within(t, longEnough), a.identityKey())
 	must.OK(t, err)

@@ -33,14 +33,14 @@ const (
 	maxList = 64 << 20
 )
 
-func (a *Arbiter) nodeKey(node string) string { return a.cfg.Prefix + "/nodes/" + node }
+func (a *Witness) nodeKey(node string) string { return a.cfg.Prefix + "/nodes/" + node }
 
-func (a *Arbiter) viewKey(node, pair string) string {
+func (a *Witness) viewKey(node, pair string) string {
 	return a.cfg.Prefix + "/views/" + node + "/" + pair
 }
 
 // RegisterNode reports that the host is alive, and writes its entry if it has changed.
-func (a *Arbiter) RegisterNode(ctx context.Context, n registry.Node) error {
+func (a *Witness) RegisterNode(ctx context.Context, n registry.Node) error {
 	op := "register host " + n.Name
 	if err := checkName("node", n.Name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -70,7 +70,7 @@ const maxOps = 64
 
 // Publish writes those views of a host that have changed. One transaction writes up to maxOps
 // views, either all or none of them.
-func (a *Arbiter) Publish(ctx context.Context, views ...registry.View) error {
+func (a *Witness) Publish(ctx context.Context, views ...registry.View) error {
 	a.register.Lock()
 	defer a.register.Unlock()
 	changed := slices.DeleteFunc(slices.Clone(views), func(v registry.View) bool {
@@ -108,7 +108,7 @@ func (a *Arbiter) Publish(ctx context.Context, views ...registry.View) error {
 	return nil
 }
 
-func (a *Arbiter) write(ctx context.Context, op, key string, entry any) (revision int64, err error) {
+func (a *Witness) write(ctx context.Context, op, key string, entry any) (revision int64, err error) {
 	put, err := put(key, entry)
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", op, err)
@@ -129,7 +129,7 @@ func put(key string, entry any) (clientv3.Op, error) {
 }
 
 // ForgetNode removes a host's entry and views.
-func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
+func (a *Witness) ForgetNode(ctx context.Context, name string) error {
 	op := "forget host " + name
 	if err := checkName("node", name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -140,7 +140,7 @@ func (a *Arbiter) ForgetNode(ctx context.Context, name string) error {
 }
 
 // Forget removes a host's view of a VM.
-func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
+func (a *Witness) Forget(ctx context.Context, pair, node string) error {
 	op := "forget VM " + pair
 	if err := checkName("node", node); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -152,10 +152,10 @@ func (a *Arbiter) Forget(ctx context.Context, pair, node string) error {
 	return err
 }
 
-func (a *Arbiter) specKey(pair string) string { return a.cfg.Prefix + "/specs/" + pair }
+func (a *Witness) specKey(pair string) string { return a.cfg.Prefix + "/specs/" + pair }
 
 // ForgetPair removes what the registry has of a VM. Its record stays.
-func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
+func (a *Witness) ForgetPair(ctx context.Context, pair string) error {
 	op := "forget VM " + pair
 	if err := checkName("pair", pair); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -176,8 +176,8 @@ func (a *Arbiter) ForgetPair(ctx context.Context, pair string) error {
 	return err
 }
 
-// Remove deletes the ownership record of a VM. witness.Arbiter says when that is allowed.
-func (a *Arbiter) Remove(ctx context.Context, pair string) error {
+// Remove deletes the ownership record of a VM. witness.Witness says when that is allowed.
+func (a *Witness) Remove(ctx context.Context, pair string) error {
 	op := "remove record of VM " + pair
 	if err := checkName("pair", pair); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -194,7 +194,7 @@ func (a *Arbiter) Remove(ctx context.Context, pair string) error {
 // change carries out operations that are safe to repeat, and returns the revision that they made. A
 // request that arrives late can undo a newer one of the same host. The host notices that when it
 // next renews its sign of life.
-func (a *Arbiter) change(ctx context.Context, op string, ops ...clientv3.Op) (revision int64, err error) {
+func (a *Witness) change(ctx context.Context, op string, ops ...clientv3.Op) (revision int64, err error) {
 	revision, _, err = ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
 		res, err := e.kv.Txn(ctx).Then(ops...).Commit()
 		if err != nil {
@@ -206,7 +206,7 @@ func (a *Arbiter) change(ctx context.Context, op string, ops ...clientv3.Op) (re
 }
 
 // Nodes lists the hosts.
-func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
+func (a *Witness) Nodes(ctx context.Context) ([]registry.Node, error) {
 	const op = "list hosts"
 	kvs, err := a.list(ctx, a.nodeKey(""), a.aliveKey(""))
 	if err != nil {
@@ -228,7 +228,7 @@ func (a *Arbiter) Nodes(ctx context.Context) ([]registry.Node, error) {
 }
 
 // Pairs lists the VMs.
-func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
+func (a *Witness) Pairs(ctx context.Context) ([]registry.Pair, error) {
 	const op = "list VMs"
 	kvs, err := a.list(ctx, a.cfg.Prefix+"/pairs/", a.cfg.Prefix+"/views/", a.aliveKey(""))
 	if err != nil {
@@ -274,7 +274,7 @@ func (a *Arbiter) Pairs(ctx context.Context) ([]registry.Pair, error) {
 }
 
 // list reads all keys with the prefixes, at one moment.
-func (a *Arbiter) list(ctx context.Context, prefixes ...string) ([][]*mvccpb.KeyValue, error) {
+func (a *Witness) list(ctx context.Context, prefixes ...string) ([][]*mvccpb.KeyValue, error) {
 	var ops []clientv3.Op
 	for _, p := range prefixes {
 		ops = append(ops, clientv3.OpGet(p, clientv3.WithPrefix(), clientv3.WithLimit(maxEntries)))

@@ -15,7 +15,7 @@ import (
 
 // ReadRenewalRequest returns a number that identifies the open request for the host to renew its
 // certificates, or 0 if there is none.
-func (a *Arbiter) ReadRenewalRequest(ctx context.Context, node string) (int64, error) {
+func (a *Witness) ReadRenewalRequest(ctx context.Context, node string) (int64, error) {
 	request, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
 		res, err := e.kv.Get(ctx, certs.RenewalKey(a.cfg.Prefix, node))
 		if err != nil || len(res.Kvs) == 0 || string(res.Kvs[0].Value) != certs.RenewalAsked {
@@ -36,7 +36,7 @@ type Replacement struct {
 }
 
 // ReadReplacement returns that state.
-func (a *Arbiter) ReadReplacement(ctx context.Context) (Replacement, error) {
+func (a *Witness) ReadReplacement(ctx context.Context) (Replacement, error) {
 	state, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (r Replacement, err error) {
 		res, err := e.kv.Get(ctx, certs.ReplacementPrefix(a.cfg.Prefix), clientv3.WithPrefix())
 		if err != nil {
@@ -61,7 +61,7 @@ func (a *Arbiter) ReadReplacement(ctx context.Context) (Replacement, error) {
 }
 
 // NoteLostHost writes the host's certs.LostHostKey.
-func (a *Arbiter) NoteLostHost(ctx context.Context, host string) error {
+func (a *Witness) NoteLostHost(ctx context.Context, host string) error {
 	_, err := a.change(ctx, "note the loss of host "+host, clientv3.OpPut(certs.LostHostKey(a.cfg.Prefix, host), ""))
 	return err
 }

@@ -18,7 +18,7 @@ import (
 // argument.
 //
 //  1. Candidate.Reserve fixes the identity that the new cluster will get.
-//  2. Each host moves to that identity (Arbiter.MoveTo). No cluster has it yet, so none answers.
+//  2. Each host moves to that identity (Witness.MoveTo). No cluster has it yet, so none answers.
 //  3. Candidate.Fill writes the hosts' records and the identity in one transaction.
 
 // inheritance is the value of the key <prefix>/inheritance. The new cluster is called the heir,
@@ -30,7 +30,7 @@ type inheritance struct {
 	Generations map[string]uint64 `json:"generations,omitempty"`
 }
 
-func (a *Arbiter) inheritanceKey() string { return a.cfg.Prefix + "/inheritance" }
+func (a *Witness) inheritanceKey() string { return a.cfg.Prefix + "/inheritance" }
 
 // Candidate is the cluster that answers at the endpoints now, whichever one this host has used.
 type Candidate struct {
@@ -39,7 +39,7 @@ type Candidate struct {
 	Pairs     []string          // the VMs of which it has a record
 	Inherited map[string]uint64 // by VM: the generation that Fill wrote
 
-	probe    *Arbiter  // has no identity, so it refuses no cluster
+	probe    *Witness  // has no identity, so it refuses no cluster
 	at       *endpoint // the member to which all requests go
 	token    string    // the token in Reserved
 	revision int64     // of the key inheritance, as last read; 0 = no key
@@ -53,11 +53,11 @@ func (c *Candidate) Close() error { return c.probe.Close() }
 
 // Inspect connects to the cluster to which more than half of the endpoints belong. It changes
 // nothing.
-func (a *Arbiter) Inspect(ctx context.Context) (*Candidate, error) {
+func (a *Witness) Inspect(ctx context.Context) (*Candidate, error) {
 	return a.inspect(ctx, a.listURLs())
 }
 
-func (a *Arbiter) inspect(ctx context.Context, urls []string) (*Candidate, error) {
+func (a *Witness) inspect(ctx context.Context, urls []string) (*Candidate, error) {
 	const op = "inspect etcd"
 	cfg := a.cfg
 	cfg.Kept, cfg.Endpoints = "", urls
@@ -77,7 +77,7 @@ func (a *Arbiter) inspect(ctx context.Context, urls []string) (*Candidate, error
 }
 
 // findMajority returns an endpoint of the cluster that has more than half of the endpoints.
-func (a *Arbiter) findMajority(ctx context.Context) (*endpoint, error) {
+func (a *Witness) findMajority(ctx context.Context) (*endpoint, error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	for {
@@ -188,7 +188,7 @@ func (c *Candidate) Fill(ctx context.Context, records []witness.Record) error {
 
 // MoveTo gives the present cluster up for good, and uses the one with that identity. Once it has
 // returned, no answer of the former cluster reaches a caller, so Seen is complete.
-func (a *Arbiter) MoveTo(id string) error {
+func (a *Witness) MoveTo(id string) error {
 	next, err := parseIdentity(id)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (a *Arbiter) MoveTo(id string) error {
 }
 
 // Seen returns the newest record of each VM that etcd has shown since Open.
-func (a *Arbiter) Seen() (records []witness.Record) {
+func (a *Witness) Seen() (records []witness.Record) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, s := range a.seen {

@@ -19,7 +19,7 @@ import (
 // is kept, and one endpoint of that cluster is enough.
 
 // Identity returns the identity of the cluster. Both hosts of a VM must see the same identity.
-func (a *Arbiter) Identity(ctx context.Context) (string, error) {
+func (a *Witness) Identity(ctx context.Context) (string, error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	id, err := a.pin(ctx)
@@ -32,7 +32,7 @@ func (a *Arbiter) Identity(ctx context.Context) (string, error) {
 // pin returns the identity of the cluster. At the first contact it chooses the cluster, and stores
 // its identity. For that it asks all endpoints in rounds, until their answers decide, or cannot
 // decide, or ctx ends.
-func (a *Arbiter) pin(ctx context.Context) (identity, error) {
+func (a *Witness) pin(ctx context.Context) (identity, error) {
 	if id := a.settled(); id.known() {
 		return id, nil
 	}
@@ -91,7 +91,7 @@ type survey struct {
 
 // survey asks all endpoints at the same time for their cluster's identity. It stops waiting as soon
 // as the answers decide on a cluster.
-func (a *Arbiter) survey(ctx context.Context) *survey {
+func (a *Witness) survey(ctx context.Context) *survey {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
@@ -133,7 +133,7 @@ func (a *Arbiter) survey(ctx context.Context) *survey {
 
 // members returns the client URLs of the members of the endpoint's cluster, or nil if the endpoint
 // does not answer.
-func (a *Arbiter) members(ctx context.Context, e *endpoint) (urls []string) {
+func (a *Witness) members(ctx context.Context, e *endpoint) (urls []string) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Attempt)
 	defer cancel()
 	res, err := pb.NewClusterClient(e.client.ActiveConnection()).MemberList(ctx, &pb.MemberListRequest{})

@@ -12,18 +12,18 @@ import (
 // This file stores the site's description, which has the settings that all hosts share, in one key.
 // This package does not interpret the bytes.
 
-var _ witness.SiteKeeper = (*Arbiter)(nil)
+var _ witness.SiteKeeper = (*Witness)(nil)
 
-func (a *Arbiter) siteKey() string { return a.cfg.Prefix + "/site" }
+func (a *Witness) siteKey() string { return a.cfg.Prefix + "/site" }
 
 // ReadSite implements witness.SiteKeeper.
-func (a *Arbiter) ReadSite(ctx context.Context) ([]byte, error) {
+func (a *Witness) ReadSite(ctx context.Context) ([]byte, error) {
 	now, _, err := a.writeAndRead(ctx, a.siteKey(), nil)
 	return now, named("read the description of the site", false, err)
 }
 
 // SwapSite implements witness.SiteKeeper.
-func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
+func (a *Witness) SwapSite(ctx context.Context, prev, next []byte) ([]byte, error) {
 	unchanged := clientv3.Compare(clientv3.Value(a.siteKey()), "=", string(prev))
 	if len(prev) == 0 {
 		unchanged = clientv3.Compare(clientv3.CreateRevision(a.siteKey()), "=", 0)
@@ -35,7 +35,7 @@ func (a *Arbiter) SwapSite(ctx context.Context, prev, next []byte) ([]byte, erro
 // writeAndRead carries out writes if the conditions hold in this host's cluster. In either case it
 // then reads a key: now is its value, or nil if it does not exist. left reports whether a request
 // without a good answer may have been, or may still be, carried out.
-func (a *Arbiter) writeAndRead(ctx context.Context, key string, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
+func (a *Witness) writeAndRead(ctx context.Context, key string, conditions []clientv3.Cmp, writes ...clientv3.Op) (now []byte, left bool, err error) {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
 	// pin returns the identity of this host's cluster (settle.go). Its token is the value of a key,

@@ -17,14 +17,14 @@ import (
 // put.
 
 // Get reads the record of a VM.
-func (a *Arbiter) Get(ctx context.Context, pair string) (witness.Record, error) {
+func (a *Witness) Get(ctx context.Context, pair string) (witness.Record, error) {
 	s, err := a.get(ctx, pair)
 	return s.record, named("read record of VM "+pair, false, err)
 }
 
 // Swap replaces the record of a VM. See the package's comment for what happens to a swap whose
 // answer is lost.
-func (a *Arbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
+func (a *Witness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
 	op := "swap record of VM " + next.Pair
 	if err := checkSwap(prev, next); err != nil {
 		return witness.Record{}, fmt.Errorf("%s: %w", op, err)
@@ -69,7 +69,7 @@ func (a *Arbiter) Swap(ctx context.Context, prev, next witness.Record) (witness.
 // put asks etcd to write value if the key is still as in base. It returns what the key holds
 // afterwards. left reports whether a write without a good answer may have been, or may still be,
 // carried out.
-func (a *Arbiter) put(ctx context.Context, base state, value []byte, pair string) (now state, left bool, err error) {
+func (a *Witness) put(ctx context.Context, base state, value []byte, pair string) (now state, left bool, err error) {
 	// pin returns the identity of this host's cluster. The write must reach no other cluster.
 	identity, err := a.pin(ctx)
 	if err != nil {
@@ -136,7 +136,7 @@ func afterNoSpace(ctx context.Context, e *endpoint, key, pair string, base state
 }
 
 // get reads the key of a VM.
-func (a *Arbiter) get(ctx context.Context, pair string) (state, error) {
+func (a *Witness) get(ctx context.Context, pair string) (state, error) {
 	if err := checkName("pair", pair); err != nil {
 		return state{}, err
 	}
@@ -192,7 +192,7 @@ func stateOf(kv *mvccpb.KeyValue, key, pair string) (state, error) {
 }
 
 // newest is the newest state of a VM's key that was seen.
-func (a *Arbiter) newest(pair string) (state, bool) {
+func (a *Witness) newest(pair string) (state, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s, ok := a.seen[pair]
@@ -203,7 +203,7 @@ func (a *Arbiter) newest(pair string) (state, bool) {
 // comes from an etcd that was restored from a backup. The pair machine decides which. note refuses
 // the late answer of a cluster that was given up, because the new cluster has not inherited that
 // state.
-func (a *Arbiter) note(from identity, pair string, s state) error {
+func (a *Witness) note(from identity, pair string, s state) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if from != a.identity {

@@ -31,7 +31,7 @@ func TestSwap(t *testing.T) {
 	holds(t, b, r1)
 
 	// Another one comes too late, whether it has seen the record or not.
-	for _, x := range []*Arbiter{b, c.open(t)} {
+	for _, x := range []*Witness{b, c.open(t)} {
 		got, err := x.Swap(ctx, witness.Record{}, record("p", 1, "b", ""))
 		if !errors.Is(err, witness.ErrLost) || got != r1 {
 			t.Fatalf("second creation: %v, %v", got, err)
@@ -91,7 +91,7 @@ func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 }
 
 // put writes raw values behind the witness's back.
-func (c *cluster) put(t *testing.T, a *Arbiter, key, value string) {
+func (c *cluster) put(t *testing.T, a *Witness, key, value string) {
 	t.Helper()
 	if _, err := a.endpoints[0].kv.Put(within(t, longEnough), key, value); err != nil {
 		t.Fatal(err)
@@ -373,7 +373,7 @@ func TestCloseEndsWhatIsUnderWay(t *testing.T) {
 }
 
 // history is every record of a VM that etcd ever held, in order.
-func (c *cluster) history(t *testing.T, a *Arbiter, pair string, last uint64) []stored {
+func (c *cluster) history(t *testing.T, a *Witness, pair string, last uint64) []stored {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), longEnough)
 	defer cancel()

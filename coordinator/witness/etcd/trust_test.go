@@ -192,7 +192,7 @@ func TestFilesReplaced(t *testing.T) {
 	good, err := c.Client("a")
 	must.OK(t, err)
 	own := strange(t)
-	get := func(a *Arbiter) func(context.Context) error {
+	get := func(a *Witness) func(context.Context) error {
 		return func(ctx context.Context) error {
 			_, err := a.Get(ctx, "p")
 			return err
@@ -220,7 +220,7 @@ func TestFilesReplaced(t *testing.T) {
 }
 
 // checkParts checks all parts at once, and returns what is wrong with them, joined.
-func (a *Arbiter) checkParts(ctx context.Context) error {
+func (a *Witness) checkParts(ctx context.Context) error {
 	parts := a.Parts()
 	problems := make([]error, len(parts))
 	var wg sync.WaitGroup

@@ -2,7 +2,7 @@
 // alone that the hosts never sent different bytes: whatever the daemons report of themselves,
 // clients see only these frames.
 //
-// Judge is the pure half: frames in, verdict out. Witness reads the frames from
+// Judge is the pure half: frames in, verdict out. Observer reads the frames from
 // the switch's ports, where each port is one host's.
 package wiretap
 
@@ -75,7 +75,7 @@ type Report struct {
 	Listed    []Conflict        `json:"listed,omitempty"`
 	Turns     uint64            `json:"turns"` // stretches in which one host sent; each but the first is a change of the primary
 	Last      []Turn            `json:"last_turns,omitempty"`
-	Dropped   uint64            `json:"dropped"` // frames that the witness was too slow for: they are not judged
+	Dropped   uint64            `json:"dropped"` // frames that the observer was too slow for: they are not judged
 }
 
 // Judge compares what several hosts send in one VM's name. It is not safe

@@ -13,8 +13,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Witness reads the VM's frames from ports of a switch and judges them.
-type Witness struct {
+// Observer reads the VM's frames from ports of a switch and judges them.
+type Observer struct {
 	fd    int
 	ports map[int]string
 	done  chan struct{}
@@ -41,8 +41,8 @@ const (
 // the host behind each port. mac is the VM's address.
 //
 // One socket hears all ports, so that the order of frames is the kernel's.
-func Open(ports map[string]string, mac string) (*Witness, error) {
-	w := &Witness{ports: map[int]string{}, done: make(chan struct{}), ended: make(chan struct{}), judge: NewJudge()}
+func Open(ports map[string]string, mac string) (*Observer, error) {
+	w := &Observer{ports: map[int]string{}, done: make(chan struct{}), ended: make(chan struct{}), judge: NewJudge()}
 	hw, err := net.ParseMAC(mac)
 	if err != nil {
 		return nil, fmt.Errorf("watch the switch: %w", err)
@@ -68,7 +68,7 @@ func Open(ports map[string]string, mac string) (*Witness, error) {
 	return w, nil
 }
 
-func (w *Witness) prepare(code []unix.SockFilter) error {
+func (w *Observer) prepare(code []unix.SockFilter) error {
 	prog := unix.SockFprog{Len: uint16(len(code)), Filter: &code[0]}
 	if err := unix.SetsockoptSockFprog(w.fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog); err != nil {
 		return fmt.Errorf("set filter: %w", err)
@@ -115,7 +115,7 @@ func filter(indexes []int, mac net.HardwareAddr) []unix.SockFilter {
 	return append(code, unix.SockFilter{Code: ret, K: 0}, unix.SockFilter{Code: ret, K: 1 << 18})
 }
 
-func (w *Witness) run() {
+func (w *Observer) run() {
 	defer close(w.ended)
 	buf := make([]byte, frame.VnetLen+1<<17)
 	oob := make([]byte, 256)
@@ -163,7 +163,7 @@ func stamp(oob []byte) time.Time {
 }
 
 // Report returns the verdict so far.
-func (w *Witness) Report() (Report, error) {
+func (w *Observer) Report() (Report, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if st, err := unix.GetsockoptTpacketStats(w.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
@@ -175,7 +175,7 @@ func (w *Witness) Report() (Report, error) {
 }
 
 // Close ends the watch and returns the verdict.
-func (w *Witness) Close() (Report, error) {
+func (w *Observer) Close() (Report, error) {
 	// What has come already is read first: until a read finds nothing.
 	close(w.done)
 	<-w.ended

@@ -310,7 +310,7 @@ var pages = []page{
 			{"file-swap-unsynced-is-failed", "TestUnsyncedSwapIsUnknown", "a swap that may have been applied has an unknown outcome",
 				"if renamed {", "if false && renamed {"},
 		}},
-		{"coordinator/witness/arbiter.go", []fault{
+		{"coordinator/witness/witness.go", []fault{
 			{"swap-same-generation", "TestSwap", "rule 1: each change raises the generation",
 				"next.Generation <= prev.Generation", "next.Generation < prev.Generation"},
 		}},
@@ -366,9 +366,9 @@ var pages = []page{
 			{"accept-takes-older-record", "TestNewestRecordAfterTheMoveCounts", "new witness, step 4: the newest record is written",
 				"r.Generation > known.Generation ||", "!known.Exists() ||"},
 			{"accept-mixes-lineages", "TestRefusals", "records of unrelated witnesses are never compared",
-				"!IsSameLineage(last, r.Arbiter)", "false"},
+				"!IsSameLineage(last, r.Witness)", "false"},
 			{"accept-returns-to-old-witness", "TestMoveOnlyToASuccessor", "a host never returns to a replaced witness",
-				"|| RankInLineage(move.To) <= RankInLineage(r.Arbiter)", ""},
+				"|| RankInLineage(move.To) <= RankInLineage(r.Witness)", ""},
 			{"accept-hides-newer-record", "TestMoveOnlyToASuccessor", "a late host with a newer record needs `--force`",
 				"if !move.Force {", "if false {"},
 		}},
@@ -452,7 +452,7 @@ var pages = []page{
 		}},
 		{"coordinator/pair/stranger.go", []fault{
 			{"other-witness-accepted", "TestLostRivalStillCounts", "hosts with different witnesses do not work together",
-				"s.Arbiter != ps.owner.Arbiter", "false"},
+				"s.Witness != ps.owner.Witness", "false"},
 		}},
 		{"coordinator/pair/kept.go", []fault{
 			{"handed-over-vm-ended", "TestScenarios", "a switchover: the old host keeps its VM until it hears of the new one",
@@ -478,7 +478,7 @@ var pages = []page{
 			{"heirs-note-error-hidden", "TestHeirsNoteIsReportedAfterItsWrite", "a note that cannot be deleted is reported",
 				"Err: pair.Why(err)", "Err: pair.Why(err)[:0]"},
 		}},
-		{"coordinator/driver/arbiter.go", []fault{
+		{"coordinator/driver/witness.go", []fault{
 			{"swap-before-notes", "TestNoSecondaryIsNamedBeforeTheNotes", "a record that names a secondary waits for the notes",
 				"case <-kept:", "case <-kept:\n\t\tdefault:"},
 		}},
@@ -836,7 +836,7 @@ var pages = []page{
 		}},
 		{"coordinator/driver/storage/rollback.go", []fault{
 			{"rollback-without-witness", "TestNoShutdownForARollbackWithoutTheWitness", "no shutdown for a rollback without the witness",
-				"return r.Arbiter(ctx)", "return nil"},
+				"return r.Witness(ctx)", "return nil"},
 			{"rollback-checked-once", "TestNoShutdownForARollbackWithoutTheWitness", "a rollback checks the start again after its copy",
 				"err = r.checkStart(ctx)", ""},
 		}},
@@ -884,7 +884,7 @@ var pages = []page{
 			{"wish-hears-nobody", "TestWishWaitsForReports", "a colod that starts waits for the other hosts",
 				"case claims && m.peers.haveAllReported():", "case claims:\n\t\tat = 0\n\tcase false:"},
 			{"shutdown-not-stored", "TestShutdownWithoutTheWitnessIsStored", "a shutdown that the witness has not recorded is stored",
-				"m.stopped.record && m.owner.ArbiterDown", "false"},
+				"m.stopped.record && m.owner.WitnessDown", "false"},
 			{"stored-shutdown-outlives-boot", "TestForcedStartEndsAStoredShutdown", "a boot ends a stored shutdown",
 				"if w.isStoredShutdown() {", "if false {"},
 		}},

@@ -24,14 +24,14 @@ func daemon(ctx context.Context, add adder, socket string) {
 	if err != nil {
 		return
 	}
-	arbiterOf(add, st)
+	witnessOf(add, st)
 	listFallbacks(add, st)
 	units, _ := exec.CommandContext(ctx, "systemctl", "is-active", "colod.service", "colod-handover.service").Output() // its status tells of all units together
 	rebootOf(add, st, strings.Fields(string(units)))
 }
 
-// arbiterOf names the parts of the witness that fail.
-func arbiterOf(add adder, st *api.NodeStatus) {
+// witnessOf names the parts of the witness that fail.
+func witnessOf(add adder, st *api.NodeStatus) {
 	for _, p := range st.Supervision {
 		if (p.Part == "arbiter" || strings.HasPrefix(p.Part, "arbiter/")) && p.State == "failed" {
 			add("arbiter", Bad, "", "%s", p.Reason)

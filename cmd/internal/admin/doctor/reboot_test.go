@@ -41,13 +41,13 @@ func TestReboot(t *testing.T) {
 	}
 }
 
-// TestArbiterOfDaemon: what the daemon finds wrong with the witness, doctor says too.
-func TestArbiterOfDaemon(t *testing.T) {
+// TestWitnessOfDaemon: what the daemon finds wrong with the witness, doctor says too.
+func TestWitnessOfDaemon(t *testing.T) {
 	var fs []Finding
 	add := func(check string, level Level, cure, format string, a ...any) {
 		fs = append(fs, Finding{Check: check, Level: level, What: fmt.Sprintf(format, a...), Cure: cure})
 	}
-	arbiterOf(add, &api.NodeStatus{Supervision: []api.SupervisedPart{
+	witnessOf(add, &api.NodeStatus{Supervision: []api.SupervisedPart{
 		{Part: "arbiter", State: "ok"}, {Part: "arbiter/nodes", State: "failed", Reason: "b uses another one"}, {Part: "heartbeats", State: "failed", Reason: "x"},
 	}})
 	if len(fs) != 1 || fs[0].What != "b uses another one" || Healthy(fs) {

@@ -29,7 +29,7 @@ var changingCommands = [][]string{
 // is refused, and the events tell of no fault.
 func TestBackToBack(t *testing.T) {
 	besideEarly(t)
-	l := up(t, "backtob", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "400mbit"})
+	l := up(t, "backtob", lab.Options{Disk: "32M", Witness: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "400mbit"})
 	a, dir := &admin{t: t, l: l, values: []int{0}, hosts: l.Nodes()}, t.TempDir()
 	for n := range rounds(1, 5) {
 		a.checkWrites()
@@ -62,7 +62,7 @@ func TestBackToBack(t *testing.T) {
 // status 0.
 func TestEitherHost(t *testing.T) {
 	beside(t)
-	l := up(t, "either", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "200mbit"})
+	l := up(t, "either", lab.Options{Disk: "32M", Witness: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "200mbit"})
 	a, dir := &admin{t: t, l: l}, t.TempDir()
 	expect := func(host, line string, succeeds bool, parts ...string) {
 		t.Helper()
@@ -99,10 +99,10 @@ func TestEitherHost(t *testing.T) {
 	expect("a", "__complete set guest memo", true, "memory=")
 	expect("a", "__complete migrate guest b", true, "b\n", "!guest")
 
-	fault(t, l, lab.StopArbiter, "")
+	fault(t, l, lab.StopWitness, "")
 	expect("a", "host drain", false, "cannot use the witness", "is not drained")
 	expect("b", "status", true, "unusable from a", "at risk")
-	fault(t, l, lab.StartArbiter, "")
+	fault(t, l, lab.StartWitness, "")
 	a.await("the witness", func(*lab.Status) bool {
 		said, _, _ := colod(t, "status", "--socket", l.Socket("a"))
 		return !strings.Contains(said, "unusable")

@@ -26,7 +26,7 @@ const stepLimit = 4 * time.Minute
 // it again.
 func TestRandomCommands(t *testing.T) {
 	beside(t)
-	l := up(t, "commands", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second})
+	l := up(t, "commands", lab.Options{Disk: "32M", Witness: "etcd", Members: 1, Timeout: 3 * time.Second})
 	a := &admin{t: t, l: l, dir: t.TempDir(), values: []int{0}, disks: 1, sizeMiB: 32, counts: map[string]int{}}
 	defer func() {
 		t.Logf("%d commands: %v", a.typed, a.counts)
@@ -81,8 +81,8 @@ var situations = []situation{
 	{name: "the primary's host is off", enter: func(a *admin) func() { return a.switchOff(status(a.t, a.l).Speaker) }},
 	{name: "paused", enter: func(a *admin) func() { return a.prepare("pause guest") }},
 	{name: "the witness is off", noWitness: true, enter: func(a *admin) func() {
-		fault(a.t, a.l, lab.StopArbiter, "")
-		return func() { fault(a.t, a.l, lab.StartArbiter, "") }
+		fault(a.t, a.l, lab.StopWitness, "")
+		return func() { fault(a.t, a.l, lab.StartWitness, "") }
 	}},
 	{name: "stopped", enter: func(a *admin) func() { return a.prepare("shutdown guest") }},
 	{name: "the secondary's host is off", enter: func(a *admin) func() { return a.switchOff(status(a.t, a.l).Standby) }},

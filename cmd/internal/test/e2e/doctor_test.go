@@ -22,7 +22,7 @@ import (
 // TestDoctorTimesTheWitness puts 80 ms between a host and its witness.
 func TestDoctorTimesTheWitness(t *testing.T) {
 	beside(t)
-	l := up(t, "doctor", lab.Options{Arbiter: "etcd", Members: 1})
+	l := up(t, "doctor", lab.Options{Witness: "etcd", Members: 1})
 	path := filepath.Join(l.Dir(), lab.NodeA, "colod.yaml")
 	cfg, err := config.Load(path)
 	must.OK(t, err)

@@ -17,7 +17,7 @@ import (
 func TestDiskHalfCopyIsKept(t *testing.T) {
 	beside(t)
 	const a, b, marker = lab.NodeA, lab.NodeB, "WRITTEN-AFTER-THE-BACKUP"
-	l := up(t, "halfcopy", lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M", MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
+	l := up(t, "halfcopy", lab.Options{Witness: "etcd", Members: 1, Disk: "32M", MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
 	awaitRoles(t, l, a, b)
 	source, target := l.MoreImage(a, 0), l.MoreImage(b, 0)
 	hasMarker := func(path string) bool { return strings.Contains(readFile(path), marker) }

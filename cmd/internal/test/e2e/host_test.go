@@ -47,7 +47,7 @@ func TestDrainHost(t *testing.T) {
 	must.OK(t, err)
 	resume, err := transcript.ReadRecipe(pageOfTasks, "resume-host")
 	must.OK(t, err)
-	l := up(t, "drain", lab.Options{Disk: "64M", Arbiter: "etcd"})
+	l := up(t, "drain", lab.Options{Disk: "64M", Witness: "etcd"})
 	before := awaitRoles(t, l, "", "")
 	host := before.Speaker
 	clients := begin(t, l, working, ordinary()...)

@@ -46,20 +46,20 @@ func copyTree(t *testing.T, from, to string) {
 // starts the VM from its older disk. When b returns, both disks stay until one command chooses.
 func TestRestoredWitness(t *testing.T) {
 	beside(t)
-	l := up(t, "oldwitness", lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
+	l := up(t, "oldwitness", lab.Options{Witness: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
 	awaitRoles(t, l, lab.NodeA, lab.NodeB)
 	data, backup := filepath.Join(l.Dir(), "etcd", l.Members()[0], "data"), filepath.Join(t.TempDir(), "data")
-	fault(t, l, lab.StopArbiter, "")
+	fault(t, l, lab.StopWitness, "")
 	copyTree(t, data, backup)
-	fault(t, l, lab.StartArbiter, "")
+	fault(t, l, lab.StartWitness, "")
 
 	cutPower(t, l, nil, lab.NodeA)
 	awaitAlone(t, l, lab.NodeB)
 	inGuest(t, l, "echo FRIDAY >/data/friday; sync")
 	cutPower(t, l, nil, lab.NodeB)
-	fault(t, l, lab.StopArbiter, "")
+	fault(t, l, lab.StopWitness, "")
 	copyTree(t, backup, data)
-	fault(t, l, lab.StartArbiter, "")
+	fault(t, l, lab.StartWitness, "")
 
 	fault(t, l, lab.Heal, lab.NodeA)
 	awaitStatus(t, l, lab.NodeA, "the record", func(st *lab.Status) bool {
@@ -92,7 +92,7 @@ func TestRestoredWitness(t *testing.T) {
 // Later the old machine is switched on beside the new one, which runs the VM.
 func TestReplacedHost(t *testing.T) {
 	beside(t)
-	l := up(t, "oldhost", lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M"})
+	l := up(t, "oldhost", lab.Options{Witness: "etcd", Members: 1, Disk: "32M"})
 	awaitRoles(t, l, lab.NodeA, lab.NodeB)
 	inGuest(t, l, "echo JANUARY >/data/file; sync")
 	must.OK(t, l.Operate(t.Context(), lab.NodeA, "shutdown", "guest"))

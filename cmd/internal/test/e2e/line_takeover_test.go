@@ -33,7 +33,7 @@ func TestLineTakeoversBesideRelease(t *testing.T) {
 	beside(t)
 	old := filepath.Join(t.TempDir(), "colod")
 	buildRelease(t, chooseBase(), old)
-	opt := lab.Options{Arbiter: "etcd", Releases: map[string]string{lab.NodeB: old}}
+	opt := lab.Options{Witness: "etcd", Releases: map[string]string{lab.NodeB: old}}
 	runLineTakeovers(t, upRouter(t, "lineold", opt), rounds(2, 20))
 }
 

@@ -26,8 +26,8 @@ func TestLives(t *testing.T) {
 	beside(t)
 	// The troubles are short, and have to be noticed. A host that is taken for lost is one more of
 	// them.
-	l := up(t, "lives", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: shippedTimeout})
-	w, err := l.Witness()
+	l := up(t, "lives", lab.Options{Disk: "32M", Witness: "etcd", Members: 1, Timeout: shippedTimeout})
+	w, err := l.Observe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func (f *life) want() {
 func (f *life) wait() { time.Sleep(time.Duration(f.rng.IntN(4000)) * time.Millisecond) }
 
 func (f *life) trouble(node string) {
-	kinds := []string{"power", "power of both", "bridge", lab.KillQEMU, lab.KillColod, lab.RestartColod, lab.Partition, lab.Isolate, lab.CutLAN, lab.CutArbiter, lab.StopArbiter}
+	kinds := []string{"power", "power of both", "bridge", lab.KillQEMU, lab.KillColod, lab.RestartColod, lab.Partition, lab.Isolate, lab.CutLAN, lab.CutWitness, lab.StopWitness}
 	kind := kinds[f.rng.IntN(len(kinds))]
 	f.note("%s at %s", kind, node)
 	switch kind {
@@ -140,7 +140,7 @@ func (f *life) trouble(node string) {
 		}
 	case lab.Partition:
 		fault(f.t, f.l, kind, "")
-	case lab.StopArbiter:
+	case lab.StopWitness:
 		_, err := f.l.Break(f.t.Context(), lab.Fault{Kind: kind, Path: lab.AllPaths})
 		if err != nil {
 			f.note("it was stopped")

@@ -179,7 +179,7 @@ type sharedLab struct {
 
 // sharedOptions are what the shared lab is made of: what a careful operator
 // would build.
-var sharedOptions = lab.Options{Arbiter: "etcd", Members: 3, Paths: 2, Quota: 8 << 20}
+var sharedOptions = lab.Options{Witness: "etcd", Members: 3, Paths: 2, Quota: 8 << 20}
 
 // progress keeps what a lab says. A lab may outlive the test that made it, so
 // nothing is written to a test's log from here.

@@ -105,7 +105,7 @@ func TestEightVMs(t *testing.T) {
 // the witness.
 func TestWhoCanServeWins(t *testing.T) {
 	beside(t)
-	l := up(t, "serve", lab.Options{Arbiter: "etcd"})
+	l := up(t, "serve", lab.Options{Witness: "etcd"})
 	s := begin(t, l, working, ordinary()...)
 	setPorts := func(node, state string) {
 		cmd := exec.CommandContext(t.Context(), "ip", "-n", "colod-"+l.Name+"-sw", "-batch", "-")

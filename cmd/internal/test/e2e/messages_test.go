@@ -27,7 +27,7 @@ import (
 // lose power, which the webhook and the banner report.
 func TestMessages(t *testing.T) {
 	beside(t)
-	l := up(t, "messages", lab.Options{Arbiter: "etcd", Timeout: 3 * time.Second})
+	l := up(t, "messages", lab.Options{Witness: "etcd", Timeout: 3 * time.Second})
 	defer func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))

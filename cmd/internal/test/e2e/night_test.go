@@ -82,7 +82,7 @@ func watchOutages(t *testing.T, l *lab.Lab) (end func() []outage) {
 // else. Each fault, and each outage of a client, has its time in them to a second.
 func TestNight(t *testing.T) {
 	needLab(t)
-	l := up(t, "night", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1, Timeout: 3 * time.Second})
+	l := up(t, "night", lab.Options{Disk: "32M", Witness: "etcd", Members: 1, Timeout: 3 * time.Second})
 	a, dir, rng := &admin{t: t, l: l, values: []int{0}}, t.TempDir(), rand.New(rand.NewPCG(seed, 0))
 	isNear := func(x, y time.Time) bool { return x.Sub(y).Abs() <= time.Second }
 	listOutages, want := watchOutages(t, l), []string{"started", "protected"}
@@ -121,8 +121,8 @@ func TestNight(t *testing.T) {
 			} else if said, err := a.run(asked, rest); err != nil {
 				t.Fatal(said)
 			}
-			if kind == lab.StartArbiter { // it is back after its election
-				must.OK(t, lab.AwaitArbiter(t.Context(), l))
+			if kind == lab.StartWitness { // it is back after its election
+				must.OK(t, lab.AwaitWitness(t.Context(), l))
 				began = time.Now()
 			}
 			ended := time.Now()

@@ -16,7 +16,7 @@ import (
 // when the host is back.
 func TestPageLosesItsHost(t *testing.T) {
 	beside(t)
-	l := up(t, "contact", lab.Options{Screen: true, Arbiter: "etcd", Timeout: 2 * time.Second})
+	l := up(t, "contact", lab.Options{Screen: true, Witness: "etcd", Timeout: 2 * time.Second})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))

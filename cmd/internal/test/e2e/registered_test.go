@@ -20,7 +20,7 @@ import (
 // planned act, under the eyes of the same clients.
 func TestRegisteredSpare(t *testing.T) {
 	beside(t)
-	l := up(t, "registered", lab.Options{Nodes: 3, Registered: true, Arbiter: "etcd", Members: 3, Paths: 2})
+	l := up(t, "registered", lab.Options{Nodes: 3, Registered: true, Witness: "etcd", Members: 3, Paths: 2})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
@@ -54,7 +54,7 @@ func TestRegisteredSpare(t *testing.T) {
 // VM a second time.
 func TestForeignMigration(t *testing.T) {
 	beside(t)
-	l := up(t, "foreign", lab.Options{NoRestart: true, Arbiter: "etcd", Members: 1})
+	l := up(t, "foreign", lab.Options{NoRestart: true, Witness: "etcd", Members: 1})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))

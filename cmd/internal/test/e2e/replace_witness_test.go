@@ -14,7 +14,7 @@ import (
 // generation stays, and the copy from before takes over afterwards.
 func TestReplaceWitness(t *testing.T) {
 	beside(t)
-	l := up(t, "newwitness", lab.Options{Arbiter: "etcd", Members: 1})
+	l := up(t, "newwitness", lab.Options{Witness: "etcd", Members: 1})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
@@ -27,17 +27,17 @@ func TestReplaceWitness(t *testing.T) {
 	s := begin(t, l, working, ordinary()...)
 	before := status(t, l)
 
-	fault(t, l, lab.StopArbiter, "")
+	fault(t, l, lab.StopWitness, "")
 	if err := os.RemoveAll(filepath.Join(l.Dir(), "etcd", l.Members()[0], "data")); err != nil {
 		t.Fatal(err)
 	}
-	fault(t, l, lab.StartArbiter, "")
-	awaitArbiter(ctx, t, l, before.Standby, "failed", "colod witness accept")
+	fault(t, l, lab.StartWitness, "")
+	awaitWitness(ctx, t, l, before.Standby, "failed", "colod witness accept")
 	if err := l.Operate(ctx, before.Standby, "witness", "accept"); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range l.Nodes() {
-		awaitArbiter(ctx, t, l, n, "ok", "")
+		awaitWitness(ctx, t, l, n, "ok", "")
 	}
 	if now := status(t, l); now.Generation != before.Generation || !replicating(now) {
 		t.Fatalf("generation %d -> %d, %s: %s", before.Generation, now.Generation, now.State, now.Reason)

@@ -14,7 +14,7 @@ import (
 type partitionCase struct {
 	name    string
 	fault   func(st *lab.Status) lab.Fault
-	arbiter func(st *lab.Status) *lab.Fault // what happens to the witness before that
+	witness func(st *lab.Status) *lab.Fault // what happens to the witness before that
 	away    bool                            // nobody can win while it lasts
 	every   bool                            // also in the short run
 }
@@ -32,14 +32,14 @@ func primaryAlone(st *lab.Status) lab.Fault {
 func secondaryAlone(st *lab.Status) lab.Fault {
 	return lab.Fault{Kind: lab.Isolate, Node: st.Standby, Path: lab.AllPaths}
 }
-func arbiterKilled(*lab.Status) *lab.Fault {
-	return &lab.Fault{Kind: lab.StopArbiter, Path: lab.AllPaths}
+func witnessKilled(*lab.Status) *lab.Fault {
+	return &lab.Fault{Kind: lab.StopWitness, Path: lab.AllPaths}
 }
-func arbiterCutOff(*lab.Status) *lab.Fault {
-	return &lab.Fault{Kind: lab.CutArbiter, Path: lab.AllPaths}
+func witnessCutOff(*lab.Status) *lab.Fault {
+	return &lab.Fault{Kind: lab.CutWitness, Path: lab.AllPaths}
 }
 func oneMemberKilled(*lab.Status) *lab.Fault {
-	return &lab.Fault{Kind: lab.StopArbiter, Member: "m2", Path: lab.AllPaths}
+	return &lab.Fault{Kind: lab.StopWitness, Member: "m2", Path: lab.AllPaths}
 }
 
 var partitions = []partitionCase{
@@ -48,18 +48,18 @@ var partitions = []partitionCase{
 	{name: "secondary-unheard", fault: secondaryUnheard},
 	{name: "speaker-isolated", fault: primaryAlone},
 	{name: "secondary-isolated", fault: secondaryAlone},
-	{name: "both-ways-arbiter-killed", fault: cutBoth, arbiter: arbiterKilled, away: true, every: true},
-	{name: "both-ways-arbiter-cut-off", fault: cutBoth, arbiter: arbiterCutOff, away: true},
-	{name: "speaker-unheard-arbiter-killed", fault: primaryUnheard, arbiter: arbiterKilled, away: true},
-	{name: "speaker-isolated-arbiter-killed", fault: primaryAlone, arbiter: arbiterKilled, away: true},
-	{name: "both-ways-one-member-lost", fault: cutBoth, arbiter: oneMemberKilled},
-	{name: "speaker-isolated-one-member-lost", fault: primaryAlone, arbiter: oneMemberKilled, every: true},
+	{name: "both-ways-arbiter-killed", fault: cutBoth, witness: witnessKilled, away: true, every: true},
+	{name: "both-ways-arbiter-cut-off", fault: cutBoth, witness: witnessCutOff, away: true},
+	{name: "speaker-unheard-arbiter-killed", fault: primaryUnheard, witness: witnessKilled, away: true},
+	{name: "speaker-isolated-arbiter-killed", fault: primaryAlone, witness: witnessKilled, away: true},
+	{name: "both-ways-one-member-lost", fault: cutBoth, witness: oneMemberKilled},
+	{name: "speaker-isolated-one-member-lost", fault: primaryAlone, witness: oneMemberKilled, every: true},
 }
 
 // watch starts a witness that ends with the test.
-func watch(t *testing.T, l *lab.Lab) *wiretap.Witness {
+func watch(t *testing.T, l *lab.Lab) *wiretap.Observer {
 	t.Helper()
-	w, err := l.Witness()
+	w, err := l.Observe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func watch(t *testing.T, l *lab.Lab) *wiretap.Witness {
 }
 
 // said is how many bytes of TCP streams left any host so far.
-func said(t *testing.T, w *wiretap.Witness) (n uint64) {
+func said(t *testing.T, w *wiretap.Observer) (n uint64) {
 	t.Helper()
 	r, err := w.Report()
 	if err != nil {
@@ -136,8 +136,8 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 	w := watch(t, l)
 	gap, _ = watched(t, l, load(), 2*time.Second, func(mark func()) {
 		before := status(t, l)
-		if c.arbiter != nil {
-			breakLab(t, l, *c.arbiter(before))
+		if c.witness != nil {
+			breakLab(t, l, *c.witness(before))
 			// A healthy, protected VM keeps running without the witness.
 			time.Sleep(2 * time.Second)
 			if now := status(t, l); !replicating(now) {
@@ -170,7 +170,7 @@ func partitioned(t *testing.T, c partitionCase) (gap float64) {
 
 // quiet waits until every host that lost its peer knows it, and checks that from then on no host
 // sends anything: neither can win the record.
-func quiet(t *testing.T, l *lab.Lab, w *wiretap.Witness) {
+func quiet(t *testing.T, l *lab.Lab, w *wiretap.Observer) {
 	t.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		speaking := ""

@@ -16,7 +16,7 @@ import (
 // are no reason to give a secondary up. A campaign shows that for an hour, with the defaults.
 func TestBusyHostsKeepProtection(t *testing.T) {
 	needLab(t)
-	l := up(t, "busy", lab.Options{Disk: "32M", Arbiter: "etcd", Members: 1})
+	l := up(t, "busy", lab.Options{Disk: "32M", Witness: "etcd", Members: 1})
 	for range 4 {
 		busy := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
 		busy.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

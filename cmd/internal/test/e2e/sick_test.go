@@ -41,7 +41,7 @@ type sickLab struct {
 
 func upSickLab(t *testing.T) *sickLab {
 	data := lab.Disk{Size: fmt.Sprint((sickSet+sickBulk)>>20, "M"), Kind: "replicated", Unformatted: true}
-	l := up(t, "sick", lab.Options{Frail: true, Disk: "32M", MoreDisks: []lab.Disk{data}, Arbiter: "etcd", Members: 1})
+	l := up(t, "sick", lab.Options{Frail: true, Disk: "32M", MoreDisks: []lab.Disk{data}, Witness: "etcd", Members: 1})
 	return &sickLab{Lab: l, load: newRereader(t, l)}
 }
 
@@ -203,7 +203,7 @@ func (s *sickLab) playCase(t *testing.T, c sickCase) {
 	}
 	whenSick, whenWell := s.enterState(t, c.state)
 	if c.witness == "off" {
-		fault(t, s.Lab, lab.StopArbiter, "")
+		fault(t, s.Lab, lab.StopWitness, "")
 	}
 	s.makeSick(t, c)
 	mostWait := s.limitWait(t, c, peer)

@@ -19,7 +19,7 @@ import (
 // hosts print the same events.
 func TestSitePage(t *testing.T) {
 	beside(t)
-	l := up(t, "page", lab.Options{Disk: "64M", Agent: true, Arbiter: "etcd", Nodes: 3, Registered: true})
+	l := up(t, "page", lab.Options{Disk: "64M", Agent: true, Witness: "etcd", Nodes: 3, Registered: true})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))

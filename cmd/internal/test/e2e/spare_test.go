@@ -33,7 +33,7 @@ func awaitRoles(t *testing.T, l *lab.Lab, primary, secondary string) *lab.Status
 // is refused with a reason.
 func TestSpare(t *testing.T) {
 	beside(t)
-	l := up(t, "spare", lab.Options{Nodes: 3, Arbiter: "etcd", Members: 1, Paths: 2})
+	l := up(t, "spare", lab.Options{Nodes: 3, Witness: "etcd", Members: 1, Paths: 2})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))

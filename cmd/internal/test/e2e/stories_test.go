@@ -34,7 +34,7 @@ func TestDiskStories(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			beside(t)
 			t.Logf("to play it again: %s", s.FormatCommand("TestDiskStories ./cmd/internal/test/e2e"))
-			l := up(t, "sto"+name[:4], lab.Options{Arbiter: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
+			l := up(t, "sto"+name[:4], lab.Options{Witness: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
 			t.Logf("it ends as %q", stories.Play(t, &storyLab{l, t, t.TempDir()}, s))
 			if t.Failed() {
 				t.Log(l.Logs(60))
@@ -61,7 +61,7 @@ func (s *storyLab) Dir(machine string) string {
 
 func (s *storyLab) SwitchOn(machine string) {
 	if machine == stories.Witness {
-		fault(s.t, s.lab, lab.StartArbiter, "")
+		fault(s.t, s.lab, lab.StartWitness, "")
 	} else if _, err := s.lab.Fault(s.t.Context(), lab.Heal, machine); err != nil {
 		s.t.Log(err) // colod may refuse to start with a damaged note
 	}
@@ -69,7 +69,7 @@ func (s *storyLab) SwitchOn(machine string) {
 
 func (s *storyLab) CutPower(machine string) {
 	if machine == stories.Witness {
-		fault(s.t, s.lab, lab.StopArbiter, "")
+		fault(s.t, s.lab, lab.StopWitness, "")
 		return
 	}
 	fault(s.t, s.lab, lab.CutPower, machine)

@@ -37,7 +37,7 @@ func TestTranscripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	pages = slices.Concat(readme, pages, others)
-	l := up(t, "pages", lab.Options{Arbiter: "etcd", Members: 1})
+	l := up(t, "pages", lab.Options{Witness: "etcd", Members: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	// The pages show a VM that is used: a recording of an idle one may have a single frame, or

@@ -84,7 +84,7 @@ func TestUpgrade(t *testing.T) {
 	for _, program := range at {
 		install(t, old, program)
 	}
-	l := up(t, "upgrade", lab.Options{Arbiter: "etcd", Disk: "64M", Releases: at})
+	l := up(t, "upgrade", lab.Options{Witness: "etcd", Disk: "64M", Releases: at})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))

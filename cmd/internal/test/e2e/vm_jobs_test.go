@@ -19,7 +19,7 @@ import (
 // TestVMJobs types the rare jobs on a VM with an agent, mostly on the secondary's host.
 func TestVMJobs(t *testing.T) {
 	beside(t)
-	j := jobs{up(t, "jobs", lab.Options{Disk: "32M", Agent: true, Arbiter: "etcd", Members: 1, Timeout: 5 * time.Second})}
+	j := jobs{up(t, "jobs", lab.Options{Disk: "32M", Agent: true, Witness: "etcd", Members: 1, Timeout: 5 * time.Second})}
 	defer func() {
 		if t.Failed() {
 			t.Logf("logs of the hosts:\n%s", j.Logs(60))

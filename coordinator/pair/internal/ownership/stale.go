@@ -31,19 +31,19 @@ type staleRecord struct {
 	newestAtRead, newestAtSwap uint64 // highest known generation when the last read or swap began
 
 	// identity of the witness of the saved record; "" = unknown, or replaced
-	savedArbiter  string
+	savedWitness  string
 	former        witness.Record // the saved record, once its witness is known to be replaced
-	formerArbiter string         // identity of that witness
+	formerWitness string         // identity of that witness
 }
 
-// DetectNewArbiter sets the saved record aside if it came from another witness than id, because the
+// DetectNewWitness sets the saved record aside if it came from another witness than id, because the
 // generations of two witnesses cannot be compared. A record that was learned in this run of colod
 // stays, because a running colod only moves to a witness that inherits the records.
-func (t *Tracker) DetectNewArbiter(id string) {
+func (t *Tracker) DetectNewWitness(id string) {
 	s := &t.stale
-	if !t.Known && id != "" && s.savedArbiter != "" && id != s.savedArbiter {
-		s.former, s.formerArbiter, t.Record = t.Record, s.savedArbiter, witness.Record{}
-		s.newestAtRead, s.savedArbiter = 0, ""
+	if !t.Known && id != "" && s.savedWitness != "" && id != s.savedWitness {
+		s.former, s.formerWitness, t.Record = t.Record, s.savedWitness, witness.Record{}
+		s.newestAtRead, s.savedWitness = 0, ""
 	}
 }
 
@@ -55,12 +55,12 @@ func (t *Tracker) FormerRecord() witness.Record {
 	return t.stale.former
 }
 
-// FormerArbiter returns the identity of the witness of FormerRecord, or "".
-func (t *Tracker) FormerArbiter() string {
+// FormerWitness returns the identity of the witness of FormerRecord, or "".
+func (t *Tracker) FormerWitness() string {
 	if !t.FormerRecord().Exists() {
 		return ""
 	}
-	return t.stale.formerArbiter
+	return t.stale.formerWitness
 }
 
 // RestartedAfterEnd reports whether the record says that this host shut the VM down, although a
@@ -68,7 +68,7 @@ func (t *Tracker) FormerArbiter() string {
 // hosts write their older record back while this host is absent.
 func (t *Tracker) RestartedAfterEnd() bool {
 	r := &t.Record
-	return r.Ended && r.Primary == t.self && t.WasPrimaryAtFormerArbiter() && t.stale.former.Generation > r.Generation
+	return r.Ended && r.Primary == t.self && t.WasPrimaryAtFormerWitness() && t.stale.former.Generation > r.Generation
 }
 
 // BeginRestore is BeginSwap for a witness without a record. It proposes FormerRecord with its
@@ -79,9 +79,9 @@ func (t *Tracker) BeginRestore(op uint64) (prev, proposed witness.Record) {
 	return prev, proposed
 }
 
-// WasPrimaryAtFormerArbiter reports whether the record of a replaced witness named this host as the
+// WasPrimaryAtFormerWitness reports whether the record of a replaced witness named this host as the
 // primary of a running VM.
-func (t *Tracker) WasPrimaryAtFormerArbiter() bool {
+func (t *Tracker) WasPrimaryAtFormerWitness() bool {
 	return t.stale.former.Primary == t.self && !t.stale.former.Ended
 }
 

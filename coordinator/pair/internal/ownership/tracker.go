@@ -22,7 +22,7 @@ import (
 type Tracker struct {
 	Record  witness.Record // the newest known record, possibly saved by the previous run of colod
 	Known   bool           // Record was learned in this run of colod
-	Arbiter string         // identity of the witness that this host uses; "" = not known yet
+	Witness string         // identity of the witness that this host uses; "" = not known yet
 
 	Identity *identity.Tracker // is told of each record that is learned
 
@@ -31,7 +31,7 @@ type Tracker struct {
 	Proposed       witness.Record // what the last swap was to write
 
 	MustReread       bool // the last swap failed or has an unknown outcome
-	ArbiterDown      bool // the witness did not answer the last request
+	WitnessDown      bool // the witness did not answer the last request
 	RewriteRequested bool // an operator wants Record written over a stale one
 
 	pair, self  string
@@ -47,8 +47,8 @@ func New(pair, self string, id *identity.Tracker) Tracker {
 
 // Restore loads the record that the previous run of colod saved, and the identity of its witness.
 // namedSecondary is true if that run was about to write a secondary into the record.
-func (t *Tracker) Restore(r witness.Record, arbiterID string, namedSecondary bool) {
-	t.Record, t.stale.savedArbiter, t.unconfirmed.namesSecondary = r, arbiterID, namedSecondary
+func (t *Tracker) Restore(r witness.Record, witnessID string, namedSecondary bool) {
+	t.Record, t.stale.savedWitness, t.unconfirmed.namesSecondary = r, witnessID, namedSecondary
 }
 
 // Learn stores a record. Generations only grow, so a lower one is a late answer and is ignored.
@@ -116,11 +116,11 @@ func (t *Tracker) FailSwap(mayApply bool) {
 	if mayApply {
 		t.unconfirmed.add(t.replacedGen, t.Proposed)
 	}
-	t.MustReread, t.ArbiterDown = true, true
+	t.MustReread, t.WitnessDown = true, true
 }
 
 func (t *Tracker) acceptAnswer(r witness.Record, won bool) {
-	t.MustReread, t.ArbiterDown = false, false
+	t.MustReread, t.WitnessDown = false, false
 	t.unconfirmed.observe(r.Generation, won)
 	t.Learn(r)
 }

@@ -89,15 +89,15 @@ func TestRewriteGoesAboveAllKnownGenerations(t *testing.T) {
 	}
 }
 
-func TestDetectNewArbiter(t *testing.T) {
+func TestDetectNewWitness(t *testing.T) {
 	for _, c := range []struct {
 		saved, present string
 		replaced       bool
 	}{{"x", "x", false}, {"", "x", false}, {"x", "", false}, {"x", "y", true}} {
 		tr := New("g", "a", identity.New(identity.Options{}))
 		tr.Restore(record(5, "a", ""), c.saved, false)
-		tr.DetectNewArbiter(c.present)
-		if tr.Record.Exists() == c.replaced || tr.WasPrimaryAtFormerArbiter() != c.replaced {
+		tr.DetectNewWitness(c.present)
+		if tr.Record.Exists() == c.replaced || tr.WasPrimaryAtFormerWitness() != c.replaced {
 			t.Errorf("%+v: the record is %v", c, tr.Record)
 		}
 	}

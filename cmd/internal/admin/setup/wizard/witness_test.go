@@ -54,17 +54,17 @@ func TestUnusableWitness(t *testing.T) {
 	renewalWait = 0
 	for name, c := range map[string]struct {
 		problem string
-		arbiter api.SupervisedPart
+		witness api.SupervisedPart
 		want    string // "" if the witness works
 	}{
-		"healthy":   {arbiter: api.SupervisedPart{State: "ok"}},
-		"just died": {problem: "connection refused", arbiter: api.SupervisedPart{State: "ok"}, want: "connection refused"},
-		"replaced":  {arbiter: api.SupervisedPart{State: "failed", Reason: "another cluster"}, want: "another cluster"},
+		"healthy":   {witness: api.SupervisedPart{State: "ok"}},
+		"just died": {problem: "connection refused", witness: api.SupervisedPart{State: "ok"}, want: "connection refused"},
+		"replaced":  {witness: api.SupervisedPart{State: "failed", Reason: "another cluster"}, want: "another cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cl := &api.Cluster{Node: "a", Problem: c.problem, Nodes: []api.ClusterNode{{Name: "b", Up: true}}}
 			var shown strings.Builder
-			w := &Wizard{Daemon: serveDaemon(t, cl, c.arbiter), Out: &shown}
+			w := &Wizard{Daemon: serveDaemon(t, cl, c.witness), Out: &shown}
 			works := c.want == ""
 
 			err := w.reportConfigured(t.Context(), cl, []string{"b"})

@@ -96,8 +96,8 @@ type Part struct {
 	Check func(ctx context.Context) error // says what is wrong, and what to do about it
 }
 
-// Arbiter holds the ownership records. Implementations are safe for use by many goroutines.
-type Arbiter interface {
+// Witness holds the ownership records. Implementations are safe for use by many goroutines.
+type Witness interface {
 	// Get reads the record of a VM. If there is none, it returns the zero Record and no error.
 	Get(ctx context.Context, pair string) (Record, error)
 	// Swap replaces prev by next if prev is still the record, as a whole. It

@@ -13,8 +13,8 @@ import (
 //   - w.opt.Mutation is a deliberate fault that the simulation's checks have to find (mutation.go).
 //   - w.chance(n) is true once in n calls while faults are on.
 
-// arbiterModel is the witness: one ownership record behind a network, changed by compare-and-swap.
-type arbiterModel struct {
+// witnessModel is the witness: one ownership record behind a network, changed by compare-and-swap.
+type witnessModel struct {
 	rec   witness.Record
 	stray witness.Record // the record of a second witness, which a host uses by mistake
 	down  int64          // unreachable for all hosts until this time
@@ -25,30 +25,30 @@ type arbiterModel struct {
 	isExact bool                              // no write is lost or late by chance
 }
 
-const arbiterTimeout = 3 * sec
+const witnessTimeout = 3 * sec
 
 // The identities of two witnesses. If all hosts use the same witness, it has no identity.
 const (
-	rightArbiter = "right"
-	wrongArbiter = "wrong"
+	rightWitness = "right"
+	wrongWitness = "wrong"
 )
 
 // record returns the ownership record of the witness that this host uses.
 func (n *node) record() *witness.Record {
-	if n.arbiter == wrongArbiter {
+	if n.witness == wrongWitness {
 		return &n.w.arb.stray
 	}
 	return &n.w.arb.rec
 }
 
-func (w *world) arbiterReaches(n *node) bool { return w.now >= w.arb.down && !w.arb.cut[n.i] }
+func (w *world) witnessReaches(n *node) bool { return w.now >= w.arb.down && !w.arb.cut[n.i] }
 
 // readRecord reads the ownership record, which may be outdated when the pair machine gets it.
 func (n *node) readRecord(a pair.ReadRecord) {
 	w := n.w
 	n.arbLane.do(func(done func()) {
 		n.colod(w.between(100*us, 4*ms), func() {
-			if !w.arbiterReaches(n) {
+			if !w.witnessReaches(n) {
 				n.colod(w.between(ms, 300*ms), func() {
 					done()
 					n.step(pair.RecordRead{Op: a.Op, Err: "the witness does not answer"})
@@ -59,7 +59,7 @@ func (n *node) readRecord(a pair.ReadRecord) {
 			n.colod(w.between(50*us, 2*ms), func() {
 				done()
 				n.tellImage()
-				n.step(pair.RecordRead{Op: a.Op, Record: rec, Arbiter: n.arbiter})
+				n.step(pair.RecordRead{Op: a.Op, Record: rec, Witness: n.witness})
 			})
 		})
 	})
@@ -105,7 +105,7 @@ func (n *node) swap(a pair.Swap) {
 		answer := func(d int64, ev pair.Swapped) {
 			n.colod(d, func() {
 				done()
-				ev.Arbiter = n.arbiter
+				ev.Witness = n.witness
 				if w.opt.Mutation == PromoteUnrecorded && ev.Outcome != pair.SwapWon && a.Next.Secondary == "" && !a.Next.Ended {
 					ev.Outcome, ev.Record = pair.SwapWon, a.Next
 				}
@@ -115,7 +115,7 @@ func (n *node) swap(a pair.Swap) {
 		unknown := pair.Swapped{Op: a.Op, Outcome: pair.SwapUnknown, Err: "no answer in time"}
 		w.after(w.between(200*us, 5*ms), func() {
 			switch {
-			case !w.arbiterReaches(n):
+			case !w.witnessReaches(n):
 				if w.rnd(3) == 0 {
 					// The write is on its way while the witness is unreachable. It may arrive, or
 					// not.
@@ -124,7 +124,7 @@ func (n *node) swap(a pair.Swap) {
 							apply()
 						}
 					})
-					answer(arbiterTimeout, unknown)
+					answer(witnessTimeout, unknown)
 					return
 				}
 				answer(w.between(ms, 500*ms), pair.Swapped{Op: a.Op, Outcome: pair.SwapFailed, Err: "the witness does not answer"})
@@ -133,9 +133,9 @@ func (n *node) swap(a pair.Swap) {
 				case 0: // the answer is lost
 					apply()
 				case 1: // the write is late
-					w.after(w.between(ms, 2*arbiterTimeout), func() { apply() })
+					w.after(w.between(ms, 2*witnessTimeout), func() { apply() })
 				}
-				answer(w.between(100*ms, arbiterTimeout), unknown)
+				answer(w.between(100*ms, witnessTimeout), unknown)
 			case apply():
 				answer(w.between(100*us, 4*ms), pair.Swapped{Op: a.Op, Outcome: pair.SwapWon, Record: a.Next})
 			default:

@@ -15,10 +15,10 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestTwoArbiters: two hosts that are configured with different witnesses never both run the VM,
+// TestTwoWitnesses: two hosts that are configured with different witnesses never both run the VM,
 // whatever record the wrong witness holds, and do not protect it together. They protect it once the
 // configuration is corrected.
-func TestTwoArbiters(t *testing.T) {
+func TestTwoWitnesses(t *testing.T) {
 	t.Parallel()
 	for name, stale := range map[string]witness.Record{
 		"no record":           {},
@@ -37,7 +37,7 @@ func TestTwoArbiters(t *testing.T) {
 				_, err = f.Swap(t.Context(), witness.Record{}, stale)
 			}
 			must.OK(t, err)
-			p.ArbiterYAML = fmt.Sprintf("{file: {path: %q}}", wrong)
+			p.WitnessYAML = fmt.Sprintf("{file: {path: %q}}", wrong)
 			b := p.start("b")
 			const why = "uses a different witness than"
 			if stale.Primary == "b" {
@@ -50,7 +50,7 @@ func TestTwoArbiters(t *testing.T) {
 			}
 			p.await("a", "a word in the status", func(api.PairStatus) bool {
 				return slices.ContainsFunc(a.node.Status().Supervision, func(s api.SupervisedPart) bool {
-					return s.Part == supervise.PartArbiter && s.State == "failed" && strings.HasPrefix(s.Reason, "b and this host use different witnesses")
+					return s.Part == supervise.PartWitness && s.State == "failed" && strings.HasPrefix(s.Reason, "b and this host use different witnesses")
 				})
 			})
 			if _, err := a.client.Ask(t.Context(), "g", pair.OpProtect, 0); err == nil || !strings.Contains(err.Error(), "b "+why+" host a") {
@@ -61,8 +61,8 @@ func TestTwoArbiters(t *testing.T) {
 			}
 
 			b.stop(t)
-			p.ArbiterYAML = ""
-			kept := filepath.Join(b.cfg.StateDir, keptArbiter)
+			p.WitnessYAML = ""
+			kept := filepath.Join(b.cfg.StateDir, keptWitness)
 			b = p.start("b")
 			p.await("b", "a word about the kept identity", func(api.PairStatus) bool { return strings.Contains(b.log.String(), "remove "+kept) })
 			b.stop(t)
@@ -76,9 +76,9 @@ func TestTwoArbiters(t *testing.T) {
 	}
 }
 
-// TestReplacedArbiter: the ownership record is lost together with its witness. The VM keeps running
+// TestReplacedWitness: the ownership record is lost together with its witness. The VM keeps running
 // on its host, once the operator has removed what the hosts have stored about that witness.
-func TestReplacedArbiter(t *testing.T) {
+func TestReplacedWitness(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	if _, err := p.nodes["a"].client.Ask(t.Context(), "g", pair.OpFailover, 0); err != nil {
@@ -91,14 +91,14 @@ func TestReplacedArbiter(t *testing.T) {
 	}
 	must.OK(t, os.RemoveAll(filepath.Join(p.Dir, "arbiter")))
 	b := p.start("b")
-	kept := filepath.Join(b.cfg.StateDir, keptArbiter)
+	kept := filepath.Join(b.cfg.StateDir, keptWitness)
 	p.await("b", "a word about the kept identity", func(api.PairStatus) bool { return strings.Contains(b.log.String(), "remove "+kept) })
 	b.stop(t)
 	if !guest.Lives() {
 		t.Fatal("the guest was ended")
 	}
 	for _, n := range []string{"a", "b"} {
-		must.OK(t, os.Remove(filepath.Join(p.nodes[n].cfg.StateDir, keptArbiter)))
+		must.OK(t, os.Remove(filepath.Join(p.nodes[n].cfg.StateDir, keptWitness)))
 	}
 	p.start("b")
 	p.awaitState("b", "solo", "speaker")

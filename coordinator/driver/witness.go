@@ -12,12 +12,12 @@ import (
 // This file carries out the pair machine's requests to the witness: it reads and changes the VM's
 // ownership record.
 
-// AnnounceArbiter tells the pair machine that this host has moved to another witness. A protected
+// AnnounceWitness tells the pair machine that this host has moved to another witness. A protected
 // VM would not notice, because its ownership record is not being read.
-func (d *Driver) AnnounceArbiter() {
+func (d *Driver) AnnounceWitness() {
 	// Post on the worker, so that the event follows every result that still names the former
 	// witness.
-	d.workers.arbiter.do(func() { d.post(pair.ArbiterMoved{Arbiter: d.arbiter.ID()}) })
+	d.workers.witness.do(func() { d.post(pair.WitnessMoved{Witness: d.witness.ID()}) })
 }
 
 // The functions below are called on the loop. Their work is done on the witness's worker.
@@ -26,15 +26,15 @@ func (d *Driver) AnnounceArbiter() {
 // machine learns the state of the images here, and whether the VM may be started.
 func (d *Driver) readRecord(a pair.ReadRecord) {
 	d.history.NoteVM(d.identifyVM())
-	d.workers.arbiter.do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), d.arbiterLimit)
+	d.workers.witness.do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), d.witnessLimit)
 		defer cancel()
-		r, err := d.arbiter.Get(ctx, d.cfg.Name)
+		r, err := d.witness.Get(ctx, d.cfg.Name)
 		if err == nil {
 			d.tellWorth(r)
 			d.renewHold(ctx)
 		}
-		d.post(pair.RecordRead{Op: a.Op, Record: r, Err: pair.Why(err), Arbiter: d.arbiter.ID()})
+		d.post(pair.RecordRead{Op: a.Op, Record: r, Err: pair.Why(err), Witness: d.witness.ID()})
 	})
 }
 
@@ -44,8 +44,8 @@ func (d *Driver) swapRecord(a pair.Swap) {
 	// If the new record names a secondary, that host may take over, and this host must remember
 	// that across a restart. kept is closed when the write of that note has ended.
 	kept := d.notes.Named(d.loop.machine.Record(), a.Next)
-	d.workers.arbiter.do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), d.arbiterLimit)
+	d.workers.witness.do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), d.witnessLimit)
 		defer cancel()
 		select {
 		case <-kept:
@@ -54,9 +54,9 @@ func (d *Driver) swapRecord(a pair.Swap) {
 			return
 		}
 		began := time.Now()
-		r, err := d.arbiter.Swap(ctx, a.Prev, a.Next)
+		r, err := d.witness.Swap(ctx, a.Prev, a.Next)
 		ev := pair.SwapResult(a.Op, r, err)
-		ev.Arbiter = d.arbiter.ID()
+		ev.Witness = d.witness.ID()
 		d.log.Debug().Stringer("outcome", ev.Outcome).Str("want", a.Next.String()).Str("is", r.String()).
 			Dur("took_ms", time.Since(began)).Msg("ownership record changed")
 		d.post(ev)

@@ -10,11 +10,11 @@ import (
 	"colod/internal/certs"
 )
 
-// arbiterConfig describes the lab's etcd.
-func (l *Lab) arbiterConfig() etcd.Config {
+// witnessConfig describes the lab's etcd.
+func (l *Lab) witnessConfig() etcd.Config {
 	c := etcd.Config{Dir: filepath.Join(l.dir, "etcd"), Quota: l.state.Quota}
 	for _, m := range l.Members() {
-		c.Members = append(c.Members, etcd.Member{Name: m, Namespace: l.ns(m), Address: address(arbiterNet, m)})
+		c.Members = append(c.Members, etcd.Member{Name: m, Namespace: l.ns(m), Address: address(witnessNet, m)})
 	}
 	return c
 }
@@ -23,27 +23,27 @@ func (l *Lab) arbiterConfig() etcd.Config {
 func (l *Lab) endpoints() []string {
 	var all []string
 	for _, m := range l.Members() {
-		all = append(all, fmt.Sprintf("https://%s:%d", address(arbiterNet, m), etcd.DefaultClientPort))
+		all = append(all, fmt.Sprintf("https://%s:%d", address(witnessNet, m), etcd.DefaultClientPort))
 	}
 	return all
 }
 
-// createArbiter starts etcd, if the lab has one. etcd admits every client that the lab's authority
+// createWitness starts etcd, if the lab has one. etcd admits every client that the lab's authority
 // knows, so each host uses its own certificate.
-func (l *Lab) createArbiter(ctx context.Context, authority *certs.Authority) error {
+func (l *Lab) createWitness(ctx context.Context, authority *certs.Authority) error {
 	if len(l.Members()) == 0 {
 		return nil
 	}
 	l.progress("starting etcd on " + strings.Join(l.Members(), ", "))
-	c := l.arbiterConfig()
+	c := l.witnessConfig()
 	c.Authority = authority
 	_, err := etcd.Start(ctx, c)
 	return err
 }
 
-// stopArbiter kills members of etcd.
-func (l *Lab) stopArbiter(member string) (string, error) {
-	c, err := etcd.Attach(l.arbiterConfig())
+// stopWitness kills members of etcd.
+func (l *Lab) stopWitness(member string) (string, error) {
+	c, err := etcd.Attach(l.witnessConfig())
 	if err != nil {
 		return "", err
 	}
@@ -59,10 +59,10 @@ func (l *Lab) stopArbiter(member string) (string, error) {
 	return "killed etcd on " + strings.Join(did, ", "), nil
 }
 
-// startArbiter starts the members of etcd that do not run, and says which; ""
+// startWitness starts the members of etcd that do not run, and says which; ""
 // if there were none. It does not wait until they serve.
-func (l *Lab) startArbiter(_ context.Context, member string) (string, error) {
-	c, err := etcd.Attach(l.arbiterConfig())
+func (l *Lab) startWitness(_ context.Context, member string) (string, error) {
+	c, err := etcd.Attach(l.witnessConfig())
 	if err != nil {
 		return "", err
 	}
@@ -82,9 +82,9 @@ func (l *Lab) startArbiter(_ context.Context, member string) (string, error) {
 	return "started etcd on " + strings.Join(did, ", "), nil
 }
 
-// AwaitArbiter returns when the first member of etcd serves.
-func AwaitArbiter(ctx context.Context, l *Lab) error {
-	c, err := etcd.Attach(l.arbiterConfig())
+// AwaitWitness returns when the first member of etcd serves.
+func AwaitWitness(ctx context.Context, l *Lab) error {
+	c, err := etcd.Attach(l.witnessConfig())
 	if err != nil {
 		return err
 	}

@@ -15,9 +15,9 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestArbiterTakesNoWrites: a witness that can be read but not written is noticed while the VM is
+// TestWitnessTakesNoWrites: a witness that can be read but not written is noticed while the VM is
 // still protected. The status, the log and the metrics name the problem and its fix.
-func TestArbiterTakesNoWrites(t *testing.T) {
+func TestWitnessTakesNoWrites(t *testing.T) {
 	need.Root(t)
 	t.Parallel()
 	p := newTestPair(t)
@@ -35,28 +35,28 @@ func TestArbiterTakesNoWrites(t *testing.T) {
 	a := p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	arbiter := func() (found api.SupervisedPart) {
+	witness := func() (found api.SupervisedPart) {
 		for _, part := range a.node.Status().Supervision {
-			if part.Part == supervise.PartArbiter {
+			if part.Part == supervise.PartWitness {
 				found = part
 			}
 		}
 		return found
 	}
-	must.Come(t, "the arbiter is well", func() bool { return arbiter().State == "ok" })
+	must.Come(t, "the arbiter is well", func() bool { return witness().State == "ok" })
 	must.OK(t, unix.Mount("none", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
-	must.Come(t, "the arbiter is found to have failed", func() bool { return arbiter().State == "failed" })
+	must.Come(t, "the arbiter is found to have failed", func() bool { return witness().State == "failed" })
 	why := "the record directory " + dir + " is read-only: mount its file system writable"
-	if got := arbiter().Reason; !strings.HasPrefix(got, why) {
+	if got := witness().Reason; !strings.HasPrefix(got, why) {
 		t.Errorf("%q, want %q", got, why)
 	}
 	if !strings.Contains(a.log.String(), why) {
 		t.Errorf("the log does not say %q", why)
 	}
-	if got := a.node.sup.Sample().Arbiter; got == nil || *got != (metrics.Arbiter{Problem: arbiter().Reason}) {
+	if got := a.node.sup.Sample().Witness; got == nil || *got != (metrics.Witness{Problem: witness().Reason}) {
 		t.Errorf("metrics: %+v", got)
 	}
 	must.OK(t, unix.Mount("none", dir, "", unix.MS_REMOUNT, ""))
-	must.Come(t, "the arbiter is well again", func() bool { return arbiter().State == "ok" })
+	must.Come(t, "the arbiter is well again", func() bool { return witness().State == "ok" })
 	p.protected("a", "b")
 }

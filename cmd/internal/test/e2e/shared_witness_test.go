@@ -164,10 +164,10 @@ func signalMembers(l *lab.Lab, sig syscall.Signal) error {
 	return nil
 }
 
-// TestArbiterNotReady: etcd can carry out no takeover. The status of both hosts says so, and how to
+// TestWitnessNotReady: etcd can carry out no takeover. The status of both hosts says so, and how to
 // mend it. If the primary's QEMU dies just then, the VM is not lost: once etcd is mended the
 // secondary takes over, and no client has lost a byte.
-func TestArbiterNotReady(t *testing.T) {
+func TestWitnessNotReady(t *testing.T) {
 	sharing(t)
 	for _, c := range unready {
 		if !c.every && !long {
@@ -190,14 +190,14 @@ func TestArbiterNotReady(t *testing.T) {
 			gap, _ := watched(t, l, load(), 2*time.Second, func(mark func()) {
 				before := status(t, l)
 				for _, n := range l.Nodes() { // the state before this one may still be in the status
-					awaitArbiter(ctx, t, l, n, "ok", "")
+					awaitWitness(ctx, t, l, n, "ok", "")
 				}
 				if err := c.begin(ctx, l, root); err != nil {
 					t.Fatal(err)
 				}
 				began := time.Now()
 				for _, n := range l.Nodes() {
-					awaitArbiter(ctx, t, l, n, "failed", c.says)
+					awaitWitness(ctx, t, l, n, "failed", c.says)
 				}
 				told = time.Since(began)
 				if now := status(t, l); !replicating(now) {
@@ -229,8 +229,8 @@ func TestArbiterNotReady(t *testing.T) {
 	}
 }
 
-// awaitArbiter waits until a host's status says that the witness is in the state, and why.
-func awaitArbiter(ctx context.Context, t *testing.T, l *lab.Lab, node, state, why string) {
+// awaitWitness waits until a host's status says that the witness is in the state, and why.
+func awaitWitness(ctx context.Context, t *testing.T, l *lab.Lab, node, state, why string) {
 	t.Helper()
 	for {
 		st, err := api.NewClient(l.Socket(node)).Status(ctx)
