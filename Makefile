@@ -242,7 +242,7 @@ test-kvm-quick: setup build ## Lose a VM that runs with KVM, on an emulated host
 	deploy/test/kvm.sh $(BIN) 1 vm 1
 
 .PHONY: campaign
-campaign: setup setup-web ## One end-to-end campaign in full: make campaign TEST=TestLossOfNode
+campaign: setup setup-web ## One end-to-end campaign in full: make campaign TEST=TestLossOfHost
 	COLOD_LONG=1 COLOD_RESULTS=$(RESULTS) $(GO) test -count=1 -v -timeout 4h -run '^$(TEST)$$' ./cmd/internal/test/e2e
 
 .PHONY: test-long

@@ -23,7 +23,7 @@ func TestAgentPortBesideAnOlderHost(t *testing.T) {
 	restart := func() {
 		t.Helper()
 		for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {
-			_, err := p.nodes["a"].client.Ask(t.Context(), "g", op, -1)
+			_, err := p.hosts["a"].client.Ask(t.Context(), "g", op, -1)
 			must.OK(t, err)
 		}
 	}
@@ -41,24 +41,24 @@ func TestAgentPortBesideAnOlderHost(t *testing.T) {
 	restart()
 	expectPort(false)
 
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.start("b")
-	note := registry.LocateAgentPortNote(p.nodes["a"].cfg.StateDir, "b")
+	note := registry.LocateAgentPortNote(p.hosts["a"].cfg.StateDir, "b")
 	p.await("a", "the note about host b", func(api.PairStatus) bool { _, err := os.Stat(note); return err == nil })
 	expectPort(false) // the running VM keeps its hardware
 	restart()
 	expectPort(true)
 
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.await("a", "the loss of the secondary", func(s api.PairStatus) bool { return s.State == "solo" })
-	p.nodes["a"].stop(t)
+	p.hosts["a"].stop(t)
 	p.start("a")
 	p.await("a", "the adoption", func(s api.PairStatus) bool { return s.State == "solo" })
-	if got := p.nodes["a"].node.peers.FindHostWithoutAgentPort([]string{"b"}); got != "" {
+	if got := p.hosts["a"].daemon.peers.FindHostWithoutAgentPort([]string{"b"}); got != "" {
 		t.Errorf("after a restart, host %s counts as older", got)
 	}
 	// Neither host has described itself, and only host b was ever seen to know the port.
-	if all := p.nodes["a"].node.peers.Candidates([]string{"b", "c"}, true); len(all) != 2 || all[0].NoAgentPort || !all[1].NoAgentPort {
+	if all := p.hosts["a"].daemon.peers.Candidates([]string{"b", "c"}, true); len(all) != 2 || all[0].NoAgentPort || !all[1].NoAgentPort {
 		t.Errorf("the candidates are %+v", all)
 	}
 

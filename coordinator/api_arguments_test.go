@@ -19,7 +19,7 @@ func TestReaderGetsNoArguments(t *testing.T) {
 	t.Parallel()
 	const secret = "Zq7xKfW2mB9t"
 	p := newProtectedPair(t)
-	vm, tokens := p.nodes["a"].node.roster.PairNames()[0], map[web.Role]string{}
+	vm, tokens := p.hosts["a"].daemon.roster.PairNames()[0], map[web.Role]string{}
 	for _, role := range []web.Role{web.Read, web.Operate} {
 		token, line, err := web.NewToken(role.String(), role)
 		must.OK(t, err)
@@ -28,12 +28,12 @@ func TestReaderGetsNoArguments(t *testing.T) {
 	}
 	for _, host := range []string{"a", "b"} {
 		p.mustSet(host, vm, "vm.args", `["-smbios", "type=11,value=`+host+secret+`"]`)
-		if _, err := p.nodes[host].client.ChangeSite(t.Context(), api.SiteChange{Pair: vm, Set: map[string]string{"vm.args": `["-unknown", "` + secret + `"]`}}); err == nil {
+		if _, err := p.hosts[host].client.ChangeSite(t.Context(), api.SiteChange{Pair: vm, Set: map[string]string{"vm.args": `["-unknown", "` + secret + `"]`}}); err == nil {
 			t.Fatal("an unknown option is accepted")
 		}
 	}
 	address := platformtest.FreeAddr(t)
-	p.nodes["a"].node.server.SetListen(address)
+	p.hosts["a"].daemon.server.SetListen(address)
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	get := func(role web.Role, path string) (text string, err error) {
 		req, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+address+path+"?follow=false", nil)

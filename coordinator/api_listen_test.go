@@ -46,7 +46,7 @@ func TestSetListen(t *testing.T) {
 		p.await("a", "the API at "+listen, func(api.PairStatus) bool {
 			return answers(first) == (listen == first) && answers(second) == (listen == second)
 		})
-		supervised := slices.ContainsFunc(a.node.sup.Status(), func(p api.SupervisedPart) bool { return p.Part == supervise.PartAPI })
+		supervised := slices.ContainsFunc(a.daemon.sup.Status(), func(p api.SupervisedPart) bool { return p.Part == supervise.PartAPI })
 		if supervised != (listen != "") {
 			t.Errorf("with listen %q, the API is supervised: %t", listen, supervised)
 		}
@@ -55,11 +55,11 @@ func TestSetListen(t *testing.T) {
 	if must.OK(t, err); answers(first) {
 		t.Error("a revoked token is let in")
 	}
-	if e := a.node.timeline.FindLast(func(e *timeline.Entry) bool { return e.Kind == timeline.Configured }); !strings.HasSuffix(e.What, ": the token ops was revoked") {
+	if e := a.daemon.timeline.FindLast(func(e *timeline.Entry) bool { return e.Kind == timeline.Configured }); !strings.HasSuffix(e.What, ": the token ops was revoked") {
 		t.Errorf("the revocation reads %q", e.What)
 	}
 	a.stop(t)
-	a.node.server.SetListen(second)
+	a.daemon.server.SetListen(second)
 	if answers(first) || answers(second) {
 		t.Error("the API answers after the end")
 	}
@@ -73,16 +73,16 @@ func TestAccessEndsReachAllHosts(t *testing.T) {
 	_, line, err := web.NewToken("ops", web.Read)
 	must.OK(t, err)
 	value := strings.TrimPrefix(line, "ops ")
-	if _, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Set: map[string]string{"api.tokens.ops": value + " 2030-13-01T00:00:00Z"}}); err == nil {
+	if _, err := p.hosts["a"].client.ChangeSite(t.Context(), api.SiteChange{Set: map[string]string{"api.tokens.ops": value + " 2030-13-01T00:00:00Z"}}); err == nil {
 		t.Error("an end that is no time is accepted")
 	}
 	revocation := site.NameRevocation("Jörg M/2")
 	p.mustSet("a", "", "api.tokens.ops", web.AddEnd(value, time.Now().AddDate(0, 0, 20)), "api.tokens."+revocation, site.Revoked)
 	p.await("b", "the warning", func(api.PairStatus) bool {
-		findings := alerts.FindPresent(time.Now(), cmp.Or(p.nodes["b"].node.server.LastSnapshot(), new(metrics.Snapshot)))
+		findings := alerts.FindPresent(time.Now(), cmp.Or(p.hosts["b"].daemon.server.LastSnapshot(), new(metrics.Snapshot)))
 		return slices.ContainsFunc(findings, func(f alerts.Finding) bool { return f.Title == "the token ops expires in 20 days" })
 	})
-	text, err := os.ReadFile(filepath.Join(p.nodes["b"].cfg.StateDir, "site-files", "api.tokens"))
+	text, err := os.ReadFile(filepath.Join(p.hosts["b"].cfg.StateDir, "site-files", "api.tokens"))
 	if must.OK(t, err); !strings.Contains(string(text), revocation+" revoked\n") {
 		t.Errorf("host b lacks the revocation:\n%s", text)
 	}

@@ -35,9 +35,9 @@ func TestSpareFetchesCD(t *testing.T) {
 	must.OK(t, os.WriteFile(there, content, 0o600))
 	p.PairYAML = "    cdroms: [" + there + "]\n"
 	p.start("a")
-	text, err := config.EncodePair(&p.nodes["a"].cfg.Pairs[0])
+	text, err := config.EncodePair(&p.hosts["a"].cfg.Pairs[0])
 	must.OK(t, err)
-	spec := registry.Spec{Pair: "g", Node: "a", Config: bytes.Replace(text, []byte(there), []byte(missing), 1)}
+	spec := registry.Spec{Pair: "g", Host: "a", Config: bytes.Replace(text, []byte(there), []byte(missing), 1)}
 	taken := map[string]any{"spec": spec, "tap": p.Config("c").Spare.Tap + "00", "own_cds": []string{missing}}
 	stored := filepath.Join(p.Dir, "c", "state", "guests", "g")
 	must.OK(t, os.MkdirAll(filepath.Dir(stored), 0o700))
@@ -60,9 +60,9 @@ func TestSpareFetchesCD(t *testing.T) {
 	p.start("b")
 	p.awaitLinks("a", "b")
 	p.awaitState("b", "standby", "none")
-	_, err = p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "b"})
+	_, err = p.hosts["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "b"})
 	must.OK(t, err)
-	spare := p.nodes["c"].node
+	spare := p.hosts["c"].daemon
 	must.Come(t, "the end of the spare's part", spare.roster.Driver("g").Needless)
 	spare.roster.Retire(spare.roster.Driver("g"))
 	if _, err := os.Stat(missing); err == nil {
@@ -73,7 +73,7 @@ func TestSpareFetchesCD(t *testing.T) {
 }
 
 func (p *testPair) listCards(host string) (cards []string) {
-	for _, card := range p.nodes[host].node.roster.Driver("g").Config().Cards() {
+	for _, card := range p.hosts[host].daemon.roster.Driver("g").Config().Cards() {
 		cards = append(cards, card.Tap+" on "+card.Bridge)
 	}
 	return cards
@@ -97,7 +97,7 @@ func TestSpareCarriesCards(t *testing.T) {
 		}
 	}
 	expect("colod00 on br0", "colod00b on br1")
-	p.nodes["c"].stop(t)
+	p.hosts["c"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	p.start("c")
 	expect("colod00 on br0", "colod00b on br1")
@@ -123,7 +123,7 @@ func TestSpareKeepsTheNetwork(t *testing.T) {
 				p.launch(n)
 			}
 			p.await("a", "protection by the spare", isProtectedBy("c"))
-			p.nodes["c"].node.roster.Apply(0)
+			p.hosts["c"].daemon.roster.Apply(0)
 			if got := p.listCards("c"); !slices.Equal(got, []string{"colod00 on " + c.want}) {
 				t.Errorf("the spare has the cards %q, want one on %s", got, c.want)
 			}
@@ -133,7 +133,7 @@ func TestSpareKeepsTheNetwork(t *testing.T) {
 
 // findObstacle returns what the status of host a says about a copy on host c.
 func (p *testPair) findObstacle() string {
-	st, err := p.nodes["a"].client.Status(p.T.Context())
+	st, err := p.hosts["a"].client.Status(p.T.Context())
 	must.OK(p.T, err)
 	for _, issue := range st.Pairs[0].Verdict.Issues {
 		if issue.Code == "cannot_carry" && issue.Host == "c" {
@@ -159,7 +159,7 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 		must.Come(t, "the obstacle", func() bool {
 			return strings.Contains(p.findObstacle(), "Host c cannot run a copy of it: vm.env has SOME")
 		})
-		_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "c"})
+		_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "c"})
 		if err == nil || !strings.Contains(err.Error(), "vm.env has SOME") {
 			t.Errorf("a move there: %v", err)
 		}
@@ -167,7 +167,7 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 	t.Run("the QEMU and the files of a listed host", func(t *testing.T) {
 		t.Parallel()
 		p := newTestPair(t)
-		p.Nodes, p.PairYAML = []string{"a", "b", "c"}, "    cdroms: [\"{dir}/seed.iso\"]\n"
+		p.HostNames, p.PairYAML = []string{"a", "b", "c"}, "    cdroms: [\"{dir}/seed.iso\"]\n"
 		for host, size := range map[string]int{"a": 4096, "b": 4096, "c": 2048} {
 			must.OK(t, os.WriteFile(filepath.Join(p.Dir, host, "seed.iso"), make([]byte, size), 0o600))
 		}
@@ -189,7 +189,7 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 		})
 		must.OK(t, os.Remove(filepath.Join(p.Dir, "c", "seed.iso"))) // it can be fetched
 		must.Come(t, "the end of the obstacles", func() bool { return p.findObstacle() == "" })
-		p.nodes["b"].stop(t)
+		p.hosts["b"].stop(t)
 		p.await("a", "protection by c", isProtectedBy("c"))
 	})
 }
@@ -200,20 +200,20 @@ func TestHeldTakeoverFromThirdHost(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.startEtcd()
-	p.Nodes = []string{"a", "b", "c"}
+	p.HostNames = []string{"a", "b", "c"}
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
 	c := p.start("c")
 	p.awaitLinks("a", "b", "c")
 	p.await("c", "the record", func(s api.PairStatus) bool { return s.Standby == "b" })
-	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{On: true})
+	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{On: true})
 	must.OK(t, err)
 	p.await("b", "maintenance", func(s api.PairStatus) bool { return s.Maintenance != nil })
 	p.QEMU("a").Die("host lost") // first, because a colod of these tests ends in order
 	p.await("b", "the held takeover", func(s api.PairStatus) bool { return s.Peer.State == "idle" })
 	p.crash("a")
-	must.Come(t, "the loss of host a", func() bool { return !c.node.peers.Connected("a") && !p.nodes["b"].node.peers.Connected("a") })
+	must.Come(t, "the loss of host a", func() bool { return !c.daemon.peers.Connected("a") && !p.hosts["b"].daemon.peers.Connected("a") })
 	_, err = p.do("c", pair.OpFailover)
 	must.OK(t, err)
 	p.await("b", "the takeover", func(s api.PairStatus) bool { return s.Speaker == "b" })

@@ -45,23 +45,23 @@ func issued(t *testing.T, ca *certs.Authority, name string, from, to time.Time) 
 
 // writeTrust writes the certificate files of a host. The authority from issues its certificate, and
 // the host trusts the authorities in trust.
-func (p *testPair) writeTrust(node string, from *certs.Authority, trust ...*certs.Authority) {
+func (p *testPair) writeTrust(host string, from *certs.Authority, trust ...*certs.Authority) {
 	p.T.Helper()
-	p.WriteCerts(node, node, from)
+	p.WriteCerts(host, host, from)
 	var all []byte
 	for _, a := range trust {
 		all = append(all, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.Cert.Raw})...)
 	}
-	must.OK(p.T, os.WriteFile(filepath.Join(p.Dir, node, "tls", "ca.pem"), all, 0o600))
+	must.OK(p.T, os.WriteFile(filepath.Join(p.Dir, host, "tls", "ca.pem"), all, 0o600))
 }
 
 // writeIssued gives a host a certificate that issued has made.
-func (p *testPair) writeIssued(node string, c tls.Certificate) {
+func (p *testPair) writeIssued(host string, c tls.Certificate) {
 	p.T.Helper()
 	key, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
 	must.OK(p.T, err)
 	for name, b := range map[string]*pem.Block{"node.pem": {Type: "CERTIFICATE", Bytes: c.Certificate[0]}, "node.key": {Type: "PRIVATE KEY", Bytes: key}} {
-		must.OK(p.T, os.WriteFile(filepath.Join(p.Dir, node, "tls", name), pem.EncodeToMemory(b), 0o600))
+		must.OK(p.T, os.WriteFile(filepath.Join(p.Dir, host, "tls", name), pem.EncodeToMemory(b), 0o600))
 	}
 }
 
@@ -76,7 +76,7 @@ func TestRefusedCertificates(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		foreign    bool
-		node       string
+		host       string
 		from, to   time.Time
 		dialed     string // what the host that accepts the connection logs
 		dialer     string // what the refused one is told then
@@ -84,22 +84,22 @@ func TestRefusedCertificates(t *testing.T) {
 		refusedOne string // what the refused one is told then
 	}{
 		{
-			name: "expired", node: "b", from: now.Add(-2 * time.Hour), to: now.Add(-time.Hour),
+			name: "expired", host: "b", from: now.Add(-2 * time.Hour), to: now.Add(-time.Hour),
 			dialed: "certificate has expired", dialer: "refuses this host's certificate as expired",
 			dials: "renew the other host's certificate", refusedOne: "refuses this host's certificate",
 		},
 		{
-			name: "not valid yet", node: "b", from: now.Add(time.Hour), to: now.Add(2 * time.Hour),
+			name: "not valid yet", host: "b", from: now.Add(time.Hour), to: now.Add(2 * time.Hour),
 			dialed: "certificate has expired or is not yet valid", dialer: "refuses this host's certificate as expired",
 			dials: "renew the other host's certificate", refusedOne: "refuses this host's certificate",
 		},
 		{
-			name: "another authority", foreign: true, node: "b", from: now.Add(-time.Hour), to: now.Add(time.Hour),
+			name: "another authority", foreign: true, host: "b", from: now.Add(-time.Hour), to: now.Add(time.Hour),
 			dialed: "unknown authority", dialer: "does not trust the authority of this host's certificate",
 			dials: "from another authority", refusedOne: "refuses this host's certificate",
 		},
 		{
-			name: "another node", node: "z", from: now.Add(-time.Hour), to: now.Add(time.Hour),
+			name: "another node", host: "z", from: now.Add(-time.Hour), to: now.Add(time.Hour),
 			dialed: `is for host \"z\"`, dialer: "refuses this host's certificate",
 			dials: "a different host than the expected one answers", refusedOne: "refuses this host's certificate",
 		},
@@ -112,7 +112,7 @@ func TestRefusedCertificates(t *testing.T) {
 			}
 			trusted := x509.NewCertPool()
 			trusted.AddCert(p.CA.Cert)
-			bad := issued(t, ca, c.node, c.from, c.to)
+			bad := issued(t, ca, c.host, c.from, c.to)
 
 			// Host a connects to b's address, where the bad certificate answers.
 			ln, err := net.Listen("tcp", p.Addr["b"])
@@ -198,7 +198,7 @@ func TestAuthorityReplaced(t *testing.T) {
 	if st := p.await("a", "status", func(api.PairStatus) bool { return true }); st.Generation != 2 {
 		t.Errorf("generation %d: the change broke something", st.Generation)
 	}
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	p.start("b") // over connections of the new authority
 	p.protected("a", "b")
@@ -247,7 +247,7 @@ func TestExpiresWhileProtected(t *testing.T) {
 	p.protected("a", "b")
 	must.Come(t, "the certificate has expired", func() bool { return time.Now().After(end) })
 	p.protected("a", "b")
-	if err := b.node.checkCertificate(t.Context()); !errors.As(err, new(certs.ExpiryError)) || !strings.Contains(err.Error(), "expired on") {
+	if err := b.daemon.checkCertificate(t.Context()); !errors.As(err, new(certs.ExpiryError)) || !strings.Contains(err.Error(), "expired on") {
 		t.Errorf("the status of b says %v", err)
 	}
 	p.QEMU("b").Die("signal: killed")
@@ -277,7 +277,7 @@ func TestStartWithUntimelyCertificate(t *testing.T) {
 			a := p.start("a")
 			p.start("b")
 			p.awaitState("a", "solo", "speaker")
-			if err := a.node.checkCertificate(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
+			if err := a.daemon.checkCertificate(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("the status says %v, want %q", err, c.want)
 			}
 			p.writeTrust("a", p.CA, p.CA)

@@ -26,7 +26,7 @@ import (
 func (p *testPair) open(through string, recent int, after api.ConsolePlace) *api.Console {
 	p.T.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		c, err := p.nodes[through].client.Console(context.Background(), "g", recent, after)
+		c, err := p.hosts[through].client.Console(context.Background(), "g", recent, after)
 		if err == nil {
 			p.T.Cleanup(func() { c.Close() })
 			return c
@@ -82,7 +82,7 @@ func TestConsole(t *testing.T) {
 	must.OK(t, p.QEMU("b").Print("printed as secondary\n"))
 	before := "cut\nlast line\nlogin: typed by 0\ntyped by 1\n"
 	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		b, err := os.ReadFile(filepath.Join(p.nodes["b"].node.roster.Driver("g").Console.Dir, "console.copy"))
+		b, err := os.ReadFile(filepath.Join(p.hosts["b"].daemon.roster.Driver("g").Console.Dir, "console.copy"))
 		if string(b) == before {
 			break
 		}
@@ -113,12 +113,12 @@ func TestConsole(t *testing.T) {
 		again.Close()
 	}
 
-	for node, who := range map[string]string{"a": " through host b", "b": ""} {
+	for host, who := range map[string]string{"a": " through host b", "b": ""} {
 		begun, ended := 0, 0
 		for end := time.Now().Add(patience); begun == 0 || ended < begun; time.Sleep(5 * time.Millisecond) {
-			all, err := p.nodes[node].client.Audit(context.Background(), 100, "g")
+			all, err := p.hosts[host].client.Audit(context.Background(), 100, "g")
 			if err != nil || time.Now().After(end) {
-				t.Fatalf("node %s: %d begun, %d ended, %v", node, begun, ended, err)
+				t.Fatalf("node %s: %d begun, %d ended, %v", host, begun, ended, err)
 			}
 			begun, ended = 0, 0
 			for _, e := range all {
@@ -135,10 +135,10 @@ func TestConsole(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if _, err := p.nodes["b"].client.Ask(ctx, "g", pair.OpStop, 0); err != nil {
+	if _, err := p.hosts["b"].client.Ask(ctx, "g", pair.OpStop, 0); err != nil {
 		t.Fatal(err)
 	}
-	for through, n := range p.nodes {
+	for through, n := range p.hosts {
 		p.await(through, "the end of the guest", func(s api.PairStatus) bool { return s.Speaker == "" })
 		if _, err := n.client.Console(ctx, "g", 0, api.ConsolePlace{}); !errors.Is(err, api.ErrShutDown) {
 			t.Errorf("the console of a guest that was shut down: %v", err)
@@ -148,7 +148,7 @@ func TestConsole(t *testing.T) {
 			t.Errorf("log through %s: %q, %v", through, log.String(), err)
 		}
 	}
-	if _, err := p.nodes["a"].client.Console(ctx, "other", 0, api.ConsolePlace{}); err == nil || errors.Is(err, api.ErrNotNow) {
+	if _, err := p.hosts["a"].client.Console(ctx, "other", 0, api.ConsolePlace{}); err == nil || errors.Is(err, api.ErrNotNow) {
 		t.Errorf("the console of a pair that is not there: %v", err)
 	}
 }

@@ -78,7 +78,7 @@ type Daemon struct {
 	registry registry.Registry // nil if this kind of witness has none
 	audit    *audit.Log
 	timeline *events.Shared
-	trial    *trial.Node
+	trial    *trial.Trials
 	server   *server.Server // the API and the web page
 
 	id       *certs.Identity
@@ -262,7 +262,7 @@ type hostParts struct {
 // NewDriver makes the driver of the VM with the entry p. For boot, see roster.MakeBoot.
 func (d *Daemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
-		Pair: p, Node: d.cfg, Platform: d.opt.Platform, Witness: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
+		Pair: p, HostConfig: d.cfg, Platform: d.opt.Platform, Witness: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
 		IsNightly:  func() bool { return d.roster.Applied().Backup.To != "" },
 		StartVM:    func(ctx context.Context) error { return server.StartWished(ctx, d.server, p.Name) },
 		VMIdentity: func() *vmid.VMIdentity { return d.roster.VMIdentity(p.Name) },

@@ -57,13 +57,13 @@ func TestMain(m *testing.M) {
 // testPair is the hosts of a site.
 type testPair struct {
 	*platformtest.Site
-	nodes    map[string]*testNode
+	hosts    map[string]*testHost
 	bare     bool           // hosts can crash
 	hostEnds atomic.Bool    // a daemon that is stopped sees its whole host shut down
 	witness  roster.Witness // nil: the configured one
 }
 
-type testNode struct {
+type testHost struct {
 	name   string
 	cfg    *config.Config
 	plat   *platformtest.Platform
@@ -73,7 +73,7 @@ type testNode struct {
 	cancel context.CancelFunc
 	done   chan error
 
-	node    *Daemon
+	daemon  *Daemon
 	crashed atomic.Bool
 	stuck   atomic.Pointer[stuckWord]
 	lacks   string // a feature that the host does not announce
@@ -87,7 +87,7 @@ type stuckWord struct {
 }
 
 // notify is the service manager.
-func (n *testNode) notify(s string) {
+func (n *testHost) notify(s string) {
 	n.notes.Write([]byte(s + "\n"))
 	if w := n.stuck.Load(); w != nil && strings.HasPrefix(s, w.about) {
 		w.once.Do(func() { close(w.begun) })
@@ -97,7 +97,7 @@ func (n *testNode) notify(s string) {
 
 // stick blocks the loop of a VM's driver at the next change of state. begun is closed when the loop
 // is blocked.
-func (n *testNode) stick(pair string) (begun <-chan struct{}, goOn func()) {
+func (n *testHost) stick(pair string) (begun <-chan struct{}, goOn func()) {
 	w := &stuckWord{about: "STATUS=VM " + pair + " ", begun: make(chan struct{}), end: make(chan struct{})}
 	n.stuck.Store(w)
 	return w.begun, sync.OnceFunc(func() { n.stuck.Store(nil); close(w.end) })
@@ -105,9 +105,9 @@ func (n *testNode) stick(pair string) (begun <-chan struct{}, goOn func()) {
 
 func newTestPair(t *testing.T) *testPair {
 	t.Helper()
-	p := &testPair{Site: platformtest.NewSite(t), nodes: map[string]*testNode{}}
+	p := &testPair{Site: platformtest.NewSite(t), hosts: map[string]*testHost{}}
 	t.Cleanup(func() {
-		for _, n := range p.nodes {
+		for _, n := range p.hosts {
 			n.stop(t)
 		}
 	})
@@ -125,7 +125,7 @@ func newProtectedPair(t *testing.T) *testPair {
 }
 
 // start runs a host's daemon. The fake QEMUs of its earlier run are kept.
-func (p *testPair) start(name string) *testNode {
+func (p *testPair) start(name string) *testHost {
 	p.T.Helper()
 	n := p.prepare(name)
 	p.launch(n)
@@ -133,41 +133,41 @@ func (p *testPair) start(name string) *testNode {
 }
 
 // prepare makes what a host's daemon needs, and launch runs that daemon.
-func (p *testPair) prepare(name string) *testNode {
+func (p *testPair) prepare(name string) *testHost {
 	p.T.Helper()
 	cfg := p.Config(name)
-	n := &testNode{name: name, cfg: cfg, log: &platformtest.Log{}, notes: &platformtest.Log{}, client: api.NewClient(cfg.API.Socket), done: make(chan error, 1)}
+	n := &testHost{name: name, cfg: cfg, log: &platformtest.Log{}, notes: &platformtest.Log{}, client: api.NewClient(cfg.API.Socket), done: make(chan error, 1)}
 	n.plat = platformtest.NewPlatform(cfg, p.Hosts)
 	return n
 }
 
-func (p *testPair) launch(n *testNode) {
+func (p *testPair) launch(n *testHost) {
 	p.T.Helper()
-	node, err := NewDaemon(Options{
+	daemon, err := NewDaemon(Options{
 		Config: n.cfg, Version: "test", Platform: n.plat, Log: zerolog.New(n.log).With().Timestamp().Logger(), Witness: p.witness,
 		Notify:   n.notify,
 		HostEnds: func(context.Context) bool { return p.hostEnds.Load() },
 	})
 	must.OK(p.T, err)
 	ctx, cancel := context.WithCancel(context.Background())
-	n.cancel, n.node = cancel, node
-	node.features = slices.DeleteFunc(node.features, func(f string) bool { return f == n.lacks })
+	n.cancel, n.daemon = cancel, daemon
+	daemon.features = slices.DeleteFunc(daemon.features, func(f string) bool { return f == n.lacks })
 	if !p.bare {
-		go func() { n.done <- node.Run(ctx) }()
+		go func() { n.done <- daemon.Run(ctx) }()
 	} else {
 		go func() {
-			err := node.open()
+			err := daemon.open()
 			<-ctx.Done()
 			if !n.crashed.Load() {
-				node.restDrivers(false)
+				daemon.restDrivers(false)
 			}
-			n.done <- errors.Join(err, node.close())
+			n.done <- errors.Join(err, daemon.close())
 		}()
 	}
-	p.nodes[n.name] = n
+	p.hosts[n.name] = n
 }
 
-func (n *testNode) stop(t testing.TB) {
+func (n *testHost) stop(t testing.TB) {
 	t.Helper()
 	n.cancel()
 	if err := <-n.done; err != nil {
@@ -179,12 +179,12 @@ func (n *testNode) stop(t testing.TB) {
 // crash ends a daemon as the loss of its host would: without a message, and together with its QEMU.
 func (p *testPair) crash(name string) {
 	p.T.Helper()
-	n := p.nodes[name]
+	n := p.hosts[name]
 	n.crashed.Store(true)
 	qemu := p.QEMU(name)
 	// else the end of its streams may still make it claim
 	if p.witness == nil && n.cfg.Arbiter.Etcd != nil {
-		must.OK(p.T, n.node.arb.Close())
+		must.OK(p.T, n.daemon.arb.Close())
 	}
 	n.stop(p.T)
 	if qemu != nil {
@@ -198,7 +198,7 @@ const patience = 30 * time.Second
 // await waits until the VM's status on a host fulfils the condition.
 func (p *testPair) await(name, what string, cond func(api.PairStatus) bool) api.PairStatus {
 	p.T.Helper()
-	n := p.nodes[name]
+	n := p.hosts[name]
 	began := time.Now()
 	var last string
 	for time.Since(began) < patience {
@@ -230,16 +230,16 @@ func (p *testPair) protected(primary, secondary string) {
 }
 
 // awaitEnd waits until the host's QEMU has ended. The state changes before that.
-func (p *testPair) awaitEnd(node string) {
+func (p *testPair) awaitEnd(host string) {
 	p.T.Helper()
-	for v, start := p.QEMU(node), time.Now(); v.Lives(); time.Sleep(5 * time.Millisecond) {
+	for v, start := p.QEMU(host), time.Now(); v.Lives(); time.Sleep(5 * time.Millisecond) {
 		if time.Since(start) > patience {
-			p.T.Fatalf("the VM of node %s lives on", node)
+			p.T.Fatalf("the VM of node %s lives on", host)
 		}
 	}
 }
 
-func (n *testNode) role() string { return n.plat.DataPath().Stats().Role }
+func (n *testHost) role() string { return n.plat.DataPath().Stats().Role }
 
 func TestProtectAndTakeOver(t *testing.T) {
 	t.Parallel()
@@ -250,7 +250,7 @@ func TestProtectAndTakeOver(t *testing.T) {
 			p.start("a")
 			p.start("b")
 			p.protected("a", "b")
-			if got := p.nodes["a"].role() + " " + p.nodes["b"].role(); got != "primary secondary" {
+			if got := p.hosts["a"].role() + " " + p.hosts["b"].role(); got != "primary secondary" {
 				t.Fatalf("data paths are %s", got)
 			}
 			first := p.QEMU("b")
@@ -281,14 +281,14 @@ func TestOperations(t *testing.T) {
 	p := newProtectedPair(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	ask := func(node string, op pair.Op) (*api.PairStatus, error) {
-		return p.nodes[node].client.Ask(ctx, "g", op, -1)
+	ask := func(host string, op pair.Op) (*api.PairStatus, error) {
+		return p.hosts[host].client.Ask(ctx, "g", op, -1)
 	}
-	must := func(node string, op pair.Op) *api.PairStatus {
+	must := func(host string, op pair.Op) *api.PairStatus {
 		t.Helper()
-		st, err := ask(node, op)
+		st, err := ask(host, op)
 		if err != nil {
-			t.Fatalf("%s at %s: %v", op, node, err)
+			t.Fatalf("%s at %s: %v", op, host, err)
 		}
 		return st
 	}
@@ -311,14 +311,14 @@ func TestOperations(t *testing.T) {
 	}
 	must("a", pair.OpStart)
 	p.protected("a", "b")
-	if _, err := p.nodes["a"].client.Ask(ctx, "h", pair.OpStop, 0); err == nil || !strings.Contains(err.Error(), `no VM "h"`) {
+	if _, err := p.hosts["a"].client.Ask(ctx, "h", pair.OpStop, 0); err == nil || !strings.Contains(err.Error(), `no VM "h"`) {
 		t.Errorf("unknown pair: %v", err)
 	}
 
 	// The events tell the whole story, with reasons.
 	var states []string
 	enough := errors.New("enough")
-	err := p.nodes["a"].client.Events(ctx, func(e api.Event) error {
+	err := p.hosts["a"].client.Events(ctx, func(e api.Event) error {
 		if e.Reason == "" {
 			t.Errorf("no reason: %+v", e)
 		}
@@ -350,15 +350,15 @@ func TestRestart(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	qemu := p.QEMU("a")
-	p.nodes["a"].stop(t)
+	p.hosts["a"].stop(t)
 	if !qemu.Lives() {
 		t.Fatal("the guest ended with colod")
 	}
-	if notes := p.nodes["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=VM g is protected: protected by host b\n") ||
+	if notes := p.hosts["a"].notes.String(); !strings.Contains(notes, "READY=1\n") || !strings.Contains(notes, "STATUS=VM g is protected: protected by host b\n") ||
 		strings.Index(notes, "STOPPING=1") < strings.Index(notes, "READY=1") {
 		t.Errorf("the service manager was told:\n%s", notes)
 	}
-	if got := p.nodes["a"].plat.PathCalls(); fmt.Sprint(got) != "[pass detach]" {
+	if got := p.hosts["a"].plat.PathCalls(); fmt.Sprint(got) != "[pass detach]" {
 		t.Errorf("path: %v", got)
 	}
 	p.start("a")
@@ -367,8 +367,8 @@ func TestRestart(t *testing.T) {
 		t.Error("the guest was started anew")
 	}
 	// The secondary's.
-	p.nodes["b"].stop(t)
-	if got := p.nodes["b"].plat.PathCalls(); fmt.Sprint(got) != "[remove]" {
+	p.hosts["b"].stop(t)
+	if got := p.hosts["b"].plat.PathCalls(); fmt.Sprint(got) != "[remove]" {
 		t.Errorf("path: %v", got)
 	}
 	p.awaitState("a", "solo", "speaker")
@@ -389,7 +389,7 @@ func TestHungVMIsHandedOver(t *testing.T) {
 	v := p.QEMU("a")
 	v.Hang()
 	// its outcome does not matter
-	go p.nodes["a"].client.Ask(context.Background(), "g", pair.OpCheckpoint, -1)
+	go p.hosts["a"].client.Ask(context.Background(), "g", pair.OpCheckpoint, -1)
 	p.protected("b", "a")
 	if v.Lives() {
 		t.Error("the hung VM was not ended")
@@ -435,9 +435,9 @@ func TestWrongCertificates(t *testing.T) {
 	p := newTestPair(t)
 	p.WriteCerts("a", "z", p.CA)
 	cfg := p.Config("a")
-	node, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
+	daemon, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
 	must.OK(t, err)
-	if err := node.Run(context.Background()); err == nil || !strings.Contains(err.Error(), `not for host "a"`) {
+	if err := daemon.Run(context.Background()); err == nil || !strings.Contains(err.Error(), `not for host "a"`) {
 		t.Errorf("start with the certificate of z: %v", err)
 	}
 
@@ -469,9 +469,9 @@ func TestSecondDaemonIsRefused(t *testing.T) {
 	p.start("a")
 	p.awaitState("a", "solo", "speaker")
 	cfg := p.Config("a")
-	node, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
+	daemon, err := NewDaemon(Options{Config: cfg, Platform: platformtest.NewPlatform(cfg, p.Hosts), Log: zerolog.Nop()})
 	must.OK(t, err)
-	if err := node.Run(context.Background()); err == nil || !strings.Contains(err.Error(), "another colod is running") {
+	if err := daemon.Run(context.Background()); err == nil || !strings.Contains(err.Error(), "another colod is running") {
 		t.Errorf("second daemon: %v", err)
 	}
 	p.awaitState("a", "solo", "speaker") // undisturbed
@@ -569,7 +569,7 @@ func TestWitnessAway(t *testing.T) {
 	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
 	time.Sleep(100 * time.Millisecond) // it has had time for a mistake
-	if role := p.nodes["b"].role(); role != "secondary" {
+	if role := p.hosts["b"].role(); role != "secondary" {
 		t.Errorf("data path of b is %s without the record", role)
 	}
 	arb.away.Store(false)

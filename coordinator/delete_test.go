@@ -23,7 +23,7 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()
 	p := newProtectedPair(t)
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	_, err := a.client.Do(t.Context(), "g", pair.OpDelete, api.OpRequest{})
 	must.OK(t, err)
 	want := map[string]string{
@@ -31,9 +31,9 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 		"base.raw.snapshots/kernel.raw": "VM web uses", "own.raw.undamaged": "set aside", "own.raw.former": "kept image",
 	}
 	gone := []string{"own.raw", "own.raw.snapshots", "base.raw.snapshots/other.qcow2"}
-	for _, node := range []string{"a", "b"} {
-		p.reload(node, `    disks: [{path: "{dir}/base.raw", format: raw, size: 1M}, {path: "{dir}/own.raw", format: raw, size: 1M}, {path: "{dir}/open.raw", format: raw, size: 1M}]`+"\n")
-		dir := filepath.Join(p.Dir, node)
+	for _, host := range []string{"a", "b"} {
+		p.reload(host, `    disks: [{path: "{dir}/base.raw", format: raw, size: 1M}, {path: "{dir}/own.raw", format: raw, size: 1M}, {path: "{dir}/open.raw", format: raw, size: 1M}]`+"\n")
+		dir := filepath.Join(p.Dir, host)
 		for name := range strings.FieldsSeq("base.raw own.raw open.raw own.raw.undamaged own.raw.former own.raw.snapshots/x.qcow2 " +
 			"base.raw.snapshots/disk.qcow2 base.raw.snapshots/cd.raw base.raw.snapshots/kernel.raw base.raw.snapshots/other.qcow2") {
 			must.OK(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
@@ -47,14 +47,14 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 			}
 		}
 	}
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.PairYAML += fmt.Sprintf(`  - name: web
     nodes: [{name: a, address: "%s"}, {name: b, address: "%s"}]
     network: {bridge: br0, tap: web0, mac: "52:54:00:00:00:77"}
     vm: {memory: 64M, kernel: "{dir}/base.raw.snapshots/kernel.raw"}
     cdroms: ["{dir}/link.iso"]
     disks: [{path: "{dir}/web.qcow2", size: 1M}, {path: "{dir}/base.raw.snapshots/disk.qcow2", size: 1M}]
-`, a.cfg.Listen, p.nodes["b"].cfg.Listen)
+`, a.cfg.Listen, p.hosts["b"].cfg.Listen)
 	p.Config("a") // and no reload
 	open, err := os.Open(filepath.Join(p.Dir, "a", "open.raw"))
 	must.OK(t, err)
@@ -73,15 +73,15 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 		}
 	}
 	p.start("b")
-	for _, node := range []string{"a", "b"} {
-		must.Come(t, "the deletion on "+node, func() bool {
+	for _, host := range []string{"a", "b"} {
+		must.Come(t, "the deletion on "+host, func() bool {
 			return !slices.ContainsFunc(gone, func(name string) bool {
-				_, err := os.Stat(filepath.Join(p.Dir, node, name))
+				_, err := os.Stat(filepath.Join(p.Dir, host, name))
 				return err == nil
 			})
 		})
 		for name := range want {
-			if _, err := os.Stat(filepath.Join(p.Dir, node, name)); err != nil {
+			if _, err := os.Stat(filepath.Join(p.Dir, host, name)); err != nil {
 				t.Error(err)
 			}
 		}
@@ -95,16 +95,16 @@ func TestEachHostNamesItsImages(t *testing.T) {
 	p := newProtectedPair(t)
 	_, err := p.do("a", pair.OpDelete)
 	must.OK(t, err)
-	for _, node := range []string{"a", "b"} {
-		p.reload(node, `    disks: [{path: "{dir}/own.raw", format: raw, size: 1M}, {path: "{dir}/absent.raw", format: raw, size: 1M}]`+"\n")
-		must.OK(t, os.WriteFile(filepath.Join(p.Dir, node, "own.raw"), make([]byte, 1024), 0o600))
+	for _, host := range []string{"a", "b"} {
+		p.reload(host, `    disks: [{path: "{dir}/own.raw", format: raw, size: 1M}, {path: "{dir}/absent.raw", format: raw, size: 1M}]`+"\n")
+		must.OK(t, os.WriteFile(filepath.Join(p.Dir, host, "own.raw"), make([]byte, 1024), 0o600))
 	}
-	answer, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true})
+	answer, err := p.hosts["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true})
 	must.OK(t, err)
-	for i, node := range []string{"a", "b"} {
-		path := filepath.Join(p.Dir, node, "own.raw")
+	for i, host := range []string{"a", "b"} {
+		path := filepath.Join(p.Dir, host, "own.raw")
 		if _, err := os.Stat(path); err != nil || len(answer.Hosts[i].Kept) != 1 || answer.Hosts[i].Kept[path] == "" {
-			t.Errorf("host %s keeps %v: %v", node, answer.Hosts[i].Kept, err)
+			t.Errorf("host %s keeps %v: %v", host, answer.Hosts[i].Kept, err)
 		}
 	}
 }

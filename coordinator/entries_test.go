@@ -26,7 +26,7 @@ func newSpareSite(t *testing.T) *testPair {
 }
 
 func (p *testPair) give(from, entry string, isCheck bool) (api.SiteHost, error) {
-	answer, err := p.nodes[from].client.ChangeSite(p.T.Context(), api.SiteChange{Pair: "h", Entry: strings.Replace(entry, "  - ", "    ", 1), Check: isCheck})
+	answer, err := p.hosts[from].client.ChangeSite(p.T.Context(), api.SiteChange{Pair: "h", Entry: strings.Replace(entry, "  - ", "    ", 1), Check: isCheck})
 	if err != nil {
 		return api.SiteHost{}, err
 	}
@@ -50,7 +50,7 @@ func TestEntryInOneFile(t *testing.T) {
 			p.reload("a", entry)
 			first := p.awaitProtection("h", 0)
 			p.mustSet("a", "h", "screen", "true")
-			b := p.nodes["b"]
+			b := p.hosts["b"]
 			_, err := b.client.Restart(t.Context(), "h")
 			must.OK(t, err)
 			p.awaitValue("b", "h", "vm.screen", "true")
@@ -60,8 +60,8 @@ func TestEntryInOneFile(t *testing.T) {
 			must.OK(t, err)
 			_, err = b.client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Remove: true, Images: true})
 			must.OK(t, err)
-			for name, n := range p.nodes {
-				if st := n.node.Status(); len(st.Pairs) != 1 || len(st.Warnings) > 0 {
+			for name, n := range p.hosts {
+				if st := n.daemon.Status(); len(st.Pairs) != 1 || len(st.Warnings) > 0 {
 					t.Errorf("node %s has %+v", name, st)
 				}
 			}
@@ -110,8 +110,8 @@ func TestNewEntryIsRefused(t *testing.T) {
 	if _, err := p.give("a", entry+"    disks: [{path: "+image+", format: raw, size: 1M}]\n", false); err == nil || !strings.Contains(err.Error(), "exists on host b") {
 		t.Errorf("over a file: %v", err)
 	}
-	for name, n := range p.nodes {
-		if len(n.node.Status().Pairs) != 1 {
+	for name, n := range p.hosts {
+		if len(n.daemon.Status().Pairs) != 1 {
 			t.Errorf("%s has got the VM", name)
 		}
 	}
@@ -130,8 +130,8 @@ func TestAbandonedEntry(t *testing.T) {
 		p.awaitValue("b", "h", "vm.memory", memory)
 		p.awaitValue("b", "h", "network.tap", "vm1")
 	}
-	_, err := p.nodes["a"].client.ChangeSite(t.Context(), takeBack)
-	if must.OK(t, err); p.nodes["b"].node.roster.Driver("h") != nil {
+	_, err := p.hosts["a"].client.ChangeSite(t.Context(), takeBack)
+	if must.OK(t, err); p.hosts["b"].daemon.roster.Driver("h") != nil {
 		t.Error("b has kept the VM")
 	}
 
@@ -139,14 +139,14 @@ func TestAbandonedEntry(t *testing.T) {
 	must.OK(t, err)
 	p.reload("a", entry)
 	p.awaitProtection("h", 0)
-	_, err = p.nodes["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{})
+	_, err = p.hosts["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{})
 	must.OK(t, err)
 	p.awaitPair("a", "h", "the secondary", func(st api.PairStatus) bool { return st.Protected() && st.Speaker == "b" })
 	p.reload("a", "")
 	if _, err := p.give("a", entry, false); err == nil || !strings.Contains(err.Error(), "host b already has a VM h") {
 		t.Errorf("another entry for a VM that runs: %v", err)
 	}
-	if _, err := p.nodes["a"].client.ChangeSite(t.Context(), takeBack); err == nil {
+	if _, err := p.hosts["a"].client.ChangeSite(t.Context(), takeBack); err == nil {
 		t.Error("a VM that runs is taken back")
 	}
 }

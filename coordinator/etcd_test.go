@@ -36,7 +36,7 @@ func (p *testPair) startEtcd() *etcd.Cluster {
 	})
 	must.OK(p.T, err)
 	p.T.Cleanup(func() {
-		for _, n := range p.nodes {
+		for _, n := range p.hosts {
 			n.stop(p.T)
 		}
 		if err := c.Close(); err != nil {
@@ -73,7 +73,7 @@ func TestEtcd(t *testing.T) {
 	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
 	time.Sleep(100 * time.Millisecond) // it has had time for a mistake
-	if role := p.nodes["b"].role(); role != "secondary" {
+	if role := p.hosts["b"].role(); role != "secondary" {
 		t.Errorf("data path of b is %s without the record", role)
 	}
 	must.OK(t, c.Restart(0))

@@ -25,7 +25,7 @@ const factsKind = "facts"
 
 // facts is the message in which a host describes itself and its VMs.
 type facts struct {
-	Node  registry.Node   `json:"node"`
+	Host  registry.Node   `json:"node"`
 	Views []registry.View `json:"views"`           // null: not included in this message
 	Tries bool            `json:"tries,omitempty"` // always true; see registry/features.go
 	// Told is what administrators were notified of, by VM.
@@ -94,14 +94,14 @@ func (d *Daemon) Own() placement.Facts {
 
 func (d *Daemon) sendFacts(to string) {
 	pairs := collectStatuses(d.roster.Drivers(), (*driver.Driver).Status)
-	f := facts{Node: d.entry(), Views: makeViews(pairs), Fallbacks: peer.CollectFallbacks(pairs), Tries: true, Told: d.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: d.roster.Digest()}
+	f := facts{Host: d.entry(), Views: makeViews(pairs), Fallbacks: peer.CollectFallbacks(pairs), Tries: true, Told: d.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: d.roster.Digest()}
 	for _, drv := range d.roster.Drivers() {
 		if lost, primary := drv.TimeLost(); primary {
 			f.TimeLost[drv.Name()] = lost
 		}
 	}
 	f.Timeline = d.timeline.Digest()
-	d.peers.Send(to, peer.NodeItself, factsKind, f)
+	d.peers.Send(to, peer.HostItself, factsKind, f)
 }
 
 // tellFacts sends this host's facts to all connected hosts: regularly, and whenever a host
@@ -128,7 +128,7 @@ func (d *Daemon) tellFacts() {
 // takeFacts gives each part of the daemon its share of another host's facts message.
 func (d *Daemon) takeFacts(from string, body []byte) {
 	var f facts
-	if err := json.Unmarshal(body, &f); err != nil || f.Node.Name != from {
+	if err := json.Unmarshal(body, &f); err != nil || f.Host.Name != from {
 		d.log.Warn().Str("peer", from).Err(err).Msg("the other host's description of itself cannot be read")
 		return
 	}
@@ -139,8 +139,8 @@ func (d *Daemon) takeFacts(from string, body []byte) {
 			drv.InheritTimeLost(lost)
 		}
 	}
-	f.Node.Updated = time.Now() // by this host's clock, so that it gives the entry's age
-	isKnown := d.peers.Keep(from, &peer.Report{Entry: f.Node, Site: f.Site, Views: f.Views, Fallbacks: f.Fallbacks})
+	f.Host.Updated = time.Now() // by this host's clock, so that it gives the entry's age
+	isKnown := d.peers.Keep(from, &peer.Report{Entry: f.Host, Site: f.Site, Views: f.Views, Fallbacks: f.Fallbacks})
 	// If the two hosts have different settings of the site, the roster has to exchange them.
 	if isKnown && f.Site != "" && f.Site != d.roster.Digest() {
 		d.roster.Wake()

@@ -15,15 +15,15 @@ func TestBothHostsShowFallbacks(t *testing.T) {
 	p := newTestPair(t)
 	a, b := p.start("a"), p.start("b")
 	p.protected("a", "b")
-	has := func(all []fallback.Fallback, k *fallback.Kind, node string) bool {
-		return slices.ContainsFunc(all, func(f fallback.Fallback) bool { return f.Name == k.Name && f.Node == node })
+	has := func(all []fallback.Fallback, k *fallback.Kind, host string) bool {
+		return slices.ContainsFunc(all, func(f fallback.Fallback) bool { return f.Name == k.Name && f.Node == host })
 	}
-	fallback.SmallBuffers.Report(b.node.ctx, "a test says so")
+	fallback.SmallBuffers.Report(b.daemon.ctx, "a test says so")
 	p.await("a", "the secondary's fallback", func(st api.PairStatus) bool {
-		b.node.sendFacts("a")
+		b.daemon.sendFacts("a")
 		return has(st.Fallbacks, fallback.PrimaryMemory, "") && has(st.Fallbacks, fallback.SecondaryMemory, "b")
 	})
-	if here, there := a.node.Status().Fallbacks, b.node.Status().Fallbacks; has(here, fallback.SmallBuffers, "") || !has(there, fallback.SmallBuffers, "") {
+	if here, there := a.daemon.Status().Fallbacks, b.daemon.Status().Fallbacks; has(here, fallback.SmallBuffers, "") || !has(there, fallback.SmallBuffers, "") {
 		t.Errorf("host a has %v, and host b %v", here, there)
 	}
 	p.crash("b")

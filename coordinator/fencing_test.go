@@ -26,7 +26,7 @@ func TestOnlyCopyIsNotFenced(t *testing.T) {
 	p.mustSet("a", "h", "auto_protect", "false")
 	p.awaitValue("a", "h", "auto_protect", "false")
 	p.Hosts.QEMU(platform.VMDir(b.cfg.RunDir, "h")).Die("signal: killed")
-	must.Come(t, "h alone on a", func() bool { st, _ := p.nodes["a"].node.PairStatus("h"); return st.State == "solo" })
+	must.Come(t, "h alone on a", func() bool { st, _ := p.hosts["a"].daemon.PairStatus("h"); return st.State == "solo" })
 	p.cutPower("a")
 	p.awaitPair("b", "g", "the takeover of g", func(s api.PairStatus) bool { return s.State == "solo" })
 	if _, err := os.Stat(ran); err == nil || !strings.Contains(b.log.String(), "host a may have the only copy of VM h") {

@@ -35,13 +35,13 @@ func TestCrashedGuest(t *testing.T) {
 		t.Errorf("status %+v", st)
 	}
 	told := false
-	if err := p.nodes["a"].client.Select(t.Context(), api.EventQuery{NoFollow: true}, func(e api.Event) error {
+	if err := p.hosts["a"].client.Select(t.Context(), api.EventQuery{NoFollow: true}, func(e api.Event) error {
 		told = told || strings.Contains(e.Reason, "crashed")
 		return nil
 	}); err != nil || !told {
 		t.Errorf("no event tells of the crash: %v", err)
 	}
-	if _, err := p.nodes["a"].client.Ask(t.Context(), "g", pair.OpReboot, -1); err != nil {
+	if _, err := p.hosts["a"].client.Ask(t.Context(), "g", pair.OpReboot, -1); err != nil {
 		t.Fatal(err)
 	}
 	p.await("a", "the guest after the reboot", func(s api.PairStatus) bool { return s.Halted == "" && s.State == "protected" })
@@ -74,11 +74,11 @@ func TestRebootOfACrashedGuest(t *testing.T) {
 		t.Fatalf("crashes %+v", st.Crashes)
 	}
 	var said bytes.Buffer
-	if err := p.nodes["a"].client.CrashFile(t.Context(), "g", st.Crashes[0].ID, "console.log", &said); err != nil || !strings.Contains(said.String(), "Kernel panic") {
+	if err := p.hosts["a"].client.CrashFile(t.Context(), "g", st.Crashes[0].ID, "console.log", &said); err != nil || !strings.Contains(said.String(), "Kernel panic") {
 		t.Errorf("the console's log: %q, %v", said.String(), err)
 	}
 	for _, name := range []string{"screen.png", "crash.json", "..%2f..%2fconsole.log"} {
-		if err := p.nodes["a"].client.CrashFile(t.Context(), "g", st.Crashes[0].ID, name, &said); err == nil {
+		if err := p.hosts["a"].client.CrashFile(t.Context(), "g", st.Crashes[0].ID, name, &said); err == nil {
 			t.Errorf("%s is there", name)
 		}
 	}
@@ -95,7 +95,7 @@ func TestCrashOfASecondaryOutlivesColod(t *testing.T) {
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	crashes := p.nodes["b"].node.roster.Driver("g").Crashes
+	crashes := p.hosts["b"].daemon.roster.Driver("g").Crashes
 	_, err := p.do("a", pair.OpPause) // so no checkpoint comes
 	must.OK(t, err)
 	p.QEMU("b").Crash()

@@ -12,7 +12,7 @@ import (
 func (p *testPair) endHost(name string) {
 	p.T.Helper()
 	p.hostEnds.Store(true)
-	p.nodes[name].stop(p.T)
+	p.hosts[name].stop(p.T)
 	p.hostEnds.Store(false)
 	if qemu := p.QEMU(name); qemu != nil {
 		qemu.Die("signal: killed")
@@ -25,7 +25,7 @@ func TestHostEnds(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	guest := p.QEMU("a")
-	p.nodes["a"].stop(t)
+	p.hosts["a"].stop(t)
 	p.awaitState("b", "standby", "none")
 	if !guest.Lives() {
 		t.Fatal("a stop of colod has ended the guest")
@@ -69,13 +69,13 @@ func TestHostOfLoneGuestEnds(t *testing.T) {
 func TestHandOver(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	st, err := p.nodes["a"].client.HandOver(t.Context(), patience)
+	st, err := p.hosts["a"].client.HandOver(t.Context(), patience)
 	must.OK(t, err)
 	if s := st.Pairs[0]; s.Speaker != "b" || s.Role != "none" || s.VM != nil || s.EndsWithHost {
 		t.Errorf("after the handover the pair is %+v", s)
 	}
 	p.await("b", "service alone", func(s api.PairStatus) bool { return s.State == "solo" && s.Peer.Up && !s.Peer.Ready })
-	if _, err := p.nodes["a"].client.HandOver(t.Context(), patience); err != nil {
+	if _, err := p.hosts["a"].client.HandOver(t.Context(), patience); err != nil {
 		t.Errorf("a second time: %v", err)
 	}
 	p.endHost("a")

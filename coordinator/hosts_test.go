@@ -38,7 +38,7 @@ import (
 func newSetUpSite(t *testing.T, hosts ...string) *testPair {
 	need.QEMU(t)
 	p := newTestPair(t)
-	p.bare, p.Nodes = true, []string{"nobody"}
+	p.bare, p.HostNames = true, []string{"nobody"}
 	p.Addr["d"] = platformtest.FreeAddr(t)
 	p.WriteCerts("d", "d", p.CA)
 	p.startEtcd()
@@ -54,7 +54,7 @@ func (p *testPair) awaitLinks(hosts ...string) {
 	p.T.Helper()
 	for _, name := range hosts {
 		for _, other := range hosts {
-			must.Come(p.T, "the link from "+name+" to "+other, func() bool { return name == other || p.nodes[name].node.peers.Peer(other) != nil })
+			must.Come(p.T, "the link from "+name+" to "+other, func() bool { return name == other || p.hosts[name].daemon.peers.Peer(other) != nil })
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (p *testPair) create(name, entry string) {
 	p.T.Helper()
 	for _, q := range []api.SiteChange{{Check: true, Here: true}, {}, {Here: true}} {
 		q.Pair, q.Entry = name, entry
-		answer, err := p.nodes["a"].client.ChangeSite(p.T.Context(), q)
+		answer, err := p.hosts["a"].client.ChangeSite(p.T.Context(), q)
 		if err != nil || len(answer.Hosts[0].Open) > 0 {
 			p.T.Fatalf("%+v: %+v, %v", q, answer, err)
 		}
@@ -101,12 +101,12 @@ func (p *testPair) awaitCopies(name, primary, secondary string) (st api.PairStat
 // switchOff ends all hosts with their VMs. What they have under run_dir goes too.
 func (p *testPair) switchOff(hosts ...string) {
 	for _, name := range hosts {
-		p.nodes[name].crashed.Store(true)
-		must.OK(p.T, p.nodes[name].node.arb.Close())
+		p.hosts[name].crashed.Store(true)
+		must.OK(p.T, p.hosts[name].daemon.arb.Close())
 	}
 	for _, name := range hosts {
-		n := p.nodes[name]
-		vms := n.node.roster.PairNames()
+		n := p.hosts[name]
+		vms := n.daemon.roster.PairNames()
 		n.stop(p.T)
 		for _, vm := range vms {
 			if v := p.Hosts.QEMU(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
@@ -121,9 +121,9 @@ func (p *testPair) switchOff(hosts ...string) {
 func (p *testPair) awaitServed(name string, hosts ...string) {
 	p.T.Helper()
 	for _, host := range hosts {
-		_, err := p.nodes[host].client.Site(p.T.Context())
+		_, err := p.hosts[host].client.Site(p.T.Context())
 		must.OK(p.T, err)
-		cfg, err := site.LayOver(p.nodes[host].cfg)
+		cfg, err := site.LayOver(p.hosts[host].cfg)
 		if must.OK(p.T, err); !slices.ContainsFunc(cfg.Pairs, func(o config.Pair) bool { return o.Name == name }) {
 			p.T.Fatalf("the programs beside the daemon of %s do not see %s", host, name)
 		}
@@ -145,14 +145,14 @@ func TestVMInNoFile(t *testing.T) {
 	for _, hosts := range [][2]string{{"a", "b"}, {"b", "a"}} {
 		lost, other := hosts[0], hosts[1]
 		p.switchOff(lost)
-		must.OK(t, os.RemoveAll(p.nodes[lost].cfg.StateDir))
+		must.OK(t, os.RemoveAll(p.hosts[lost].cfg.StateDir))
 		p.start(lost)
 		now := p.awaitCopies("h", other, lost)
 		if now.Identity.ID != st.Identity.ID {
 			t.Errorf("after the loss on %s, the VM is %+v, and it was %+v", lost, now.Identity, st.Identity)
 		}
 	}
-	text, saved, err := site.FormatFile(p.nodes["a"].cfg.File)
+	text, saved, err := site.FormatFile(p.hosts["a"].cfg.File)
 	if err != nil || !slices.Equal(saved, []string{"h"}) || !strings.Contains(string(text), "52:54:00:00:01:01") {
 		t.Errorf("config save: %q, %v\n%s", saved, err, text)
 	}
@@ -165,12 +165,12 @@ func TestLostStateDirWithImages(t *testing.T) {
 	p := newSetUpSite(t, "a", "b")
 	image := filepath.Join(p.Dir, "h.raw")
 	entry := p.describeVM("h", 1, 1) + "disks: [{path: " + image + ", format: raw, size: 1M}]\n"
-	_, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Entry: entry})
+	_, err := p.hosts["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Entry: entry})
 	must.OK(t, err)
 	p.awaitServed("h", "b")
 	p.switchOff("b")
 	must.OK(t, os.WriteFile(image, []byte(strings.Repeat("its data", 1<<17)), 0o600))
-	must.OK(t, os.RemoveAll(p.nodes["b"].cfg.StateDir))
+	must.OK(t, os.RemoveAll(p.hosts["b"].cfg.StateDir))
 	p.start("b")
 	p.awaitValue("b", "h", "disks[0].path", image)
 }
@@ -180,7 +180,7 @@ func TestLostStateDirWithImages(t *testing.T) {
 func TestOwnEntryIsGuarded(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b")
-	a, entry := p.nodes["a"], p.describeVM("h", 1, 1)
+	a, entry := p.hosts["a"], p.describeVM("h", 1, 1)
 	for _, isCheck := range []bool{true, false} {
 		q := api.SiteChange{Pair: "h", Entry: strings.Replace(entry, "grace: 1s", "kernel: /etc/passwd", 1), Here: true, Check: isCheck}
 		if _, err := a.client.ChangeSite(t.Context(), q); err == nil || !strings.Contains(err.Error(), "is not for VMs on this host") {
@@ -197,7 +197,7 @@ func TestOwnEntryIsGuarded(t *testing.T) {
 	_, err := a.client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
 	must.OK(t, err)
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Remove: true})
-	if must.OK(t, err); a.node.roster.Driver("h") != nil || p.nodes["b"].node.roster.Driver("h") != nil {
+	if must.OK(t, err); a.daemon.roster.Driver("h") != nil || p.hosts["b"].daemon.roster.Driver("h") != nil {
 		t.Error("a host has kept the deleted VM")
 	}
 }
@@ -207,7 +207,7 @@ func TestDeviceInNoFile(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b")
 	p.create("h", p.describeVM("h", 1, 2))
-	a := p.nodes["a"].client
+	a := p.hosts["a"].client
 	_, err := a.ChangeSite(t.Context(), api.SiteChange{Pair: "h", RemoveCard: new(1)})
 	must.OK(t, err)
 	_, err = a.Restart(t.Context(), "h")
@@ -224,7 +224,7 @@ func TestFailedStartIsTakenBack(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
 	p.addHost("a", "c")
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	a.plat.FailLaunches(errors.New("no luck"))
 	for _, q := range []api.SiteChange{{}, {Here: true}} {
 		q.Pair, q.Entry = "h", p.describeVM("h", 1, 1)
@@ -235,8 +235,8 @@ func TestFailedStartIsTakenBack(t *testing.T) {
 	p.addHost("a", "c") // the member tries to join now, and not in some seconds
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Remove: true})
 	must.OK(t, err)
-	for name, n := range p.nodes {
-		if st := n.node.Status(); len(st.Pairs)+len(st.Warnings) > 0 {
+	for name, n := range p.hosts {
+		if st := n.daemon.Status(); len(st.Pairs)+len(st.Warnings) > 0 {
 			t.Errorf("host %s has %+v", name, st)
 		}
 	}
@@ -245,7 +245,7 @@ func TestFailedStartIsTakenBack(t *testing.T) {
 // addHost returns what the new host cannot carry.
 func (p *testPair) addHost(on, name string) (open []api.ConfigChange) {
 	p.T.Helper()
-	answer, err := p.nodes[on].client.ChangeSite(p.T.Context(), api.SiteChange{AddHost: name})
+	answer, err := p.hosts[on].client.ChangeSite(p.T.Context(), api.SiteChange{AddHost: name})
 	must.OK(p.T, err)
 	for _, host := range answer.Hosts {
 		if host.Node == name {
@@ -260,7 +260,7 @@ func (p *testPair) awaitHosts(name string, hosts ...string) {
 	p.T.Helper()
 	for _, host := range hosts {
 		p.awaitPair(host, name, fmt.Sprint("the hosts ", hosts), func(api.PairStatus) bool {
-			d := p.nodes[host].node.roster.Driver(name)
+			d := p.hosts[host].daemon.roster.Driver(name)
 			return d != nil && slices.Equal(d.Config().Peers(""), hosts)
 		})
 	}
@@ -273,7 +273,7 @@ func TestAddedHostCarriesEveryVM(t *testing.T) {
 	p := newSetUpSite(t, "a", "b")
 	p.create("h", p.describeVM("h", 1, 2))
 	before := p.awaitCopies("h", "a", "b")
-	if _, err := p.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{AddHost: "c"}); err == nil {
+	if _, err := p.hosts["a"].client.ChangeSite(t.Context(), api.SiteChange{AddHost: "c"}); err == nil {
 		t.Error("a host is added that is not there")
 	}
 	p.start("c")
@@ -295,15 +295,15 @@ func TestAddedHostCarriesEveryVM(t *testing.T) {
 	p.start("b")
 	p.start("c")
 	p.awaitCopies("h", "b", "c")
-	_, err := p.nodes["c"].client.Do(t.Context(), "i", pair.OpDelete, api.OpRequest{})
+	_, err := p.hosts["c"].client.Do(t.Context(), "i", pair.OpDelete, api.OpRequest{})
 	must.OK(t, err)
-	_, err = p.nodes["c"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "i", Remove: true})
+	_, err = p.hosts["c"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "i", Remove: true})
 	must.OK(t, err)
 	p.start("a")
 	p.awaitHosts("h", "a", "b", "c")
-	must.Come(t, "the end of the deleted VM on a", func() bool { return p.nodes["a"].node.roster.Driver("i") == nil })
+	must.Come(t, "the end of the deleted VM on a", func() bool { return p.hosts["a"].daemon.roster.Driver("i") == nil })
 	p.awaitServed("h", "a", "b", "c")
-	if shared, err := p.nodes["c"].client.Site(t.Context()); err != nil || !slices.Equal(shared.Pairs, []string{"h"}) {
+	if shared, err := p.hosts["c"].client.Site(t.Context()); err != nil || !slices.Equal(shared.Pairs, []string{"h"}) {
 		t.Errorf("%+v, %v", shared, err)
 	}
 }
@@ -322,15 +322,15 @@ func TestSpareKeepsItsCopyWhenAdded(t *testing.T) {
 	c.cfg.Spare.Bridge = "brnew"
 	p.launch(c)
 	p.awaitLinks("a", "b", "c")
-	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "c", Role: "speaker"})
+	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpMigrate, api.OpRequest{Target: "c", Role: "speaker"})
 	must.OK(t, err)
 	before := p.awaitCopies("g", "c", "a")
 	if open := p.addHost("a", "c"); len(open) > 0 {
 		t.Fatalf("%+v", open)
 	}
 	p.awaitHosts("g", "a", "b", "c")
-	if now := p.awaitCopies("g", "c", "a"); now.Generation != before.Generation || len(c.node.Status().Warnings) > 0 {
-		t.Errorf("%+v, %+v", now, c.node.Status().Warnings)
+	if now := p.awaitCopies("g", "c", "a"); now.Generation != before.Generation || len(c.daemon.Status().Warnings) > 0 {
+		t.Errorf("%+v, %+v", now, c.daemon.Status().Warnings)
 	}
 	if _, err := os.Stat(filepath.Join(c.cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {
 		t.Errorf("c is still a spare of the VM: %v", err)
@@ -358,7 +358,7 @@ func TestAddedHostRefusesAsASpareDoes(t *testing.T) {
 	if len(open) != 2 || !strings.Contains(open[0].Reason, "would widen") || !strings.Contains(open[1].Reason, "is not empty on this host") {
 		t.Fatalf("%+v", open)
 	}
-	if st := p.nodes["c"].node.Status(); len(st.Pairs) > 0 || len(st.Warnings) != 2 {
+	if st := p.hosts["c"].daemon.Status(); len(st.Pairs) > 0 || len(st.Warnings) != 2 {
 		t.Errorf("%+v", st)
 	}
 	must.OK(t, os.Remove(image))
@@ -372,7 +372,7 @@ func TestMovedCopyStays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newTestPair(t)
-			p.Nodes = hosts
+			p.HostNames = hosts
 			p.startEtcd()
 			a := p.start("a").client
 			p.start("b")
@@ -399,7 +399,7 @@ func TestMovedCopyStays(t *testing.T) {
 
 // removeHost runs the job of colod host remove on a host.
 func (p *testPair) removeHost(on, name string, force bool) ([]api.SiteHost, error) {
-	socket := func(host string) client.Socket { return client.Socket(p.nodes[host].cfg.API.Socket) }
+	socket := func(host string) client.Socket { return client.Socket(p.hosts[host].cfg.API.Socket) }
 	show := func(step string) { p.T.Log(step) }
 	removal := evacuation.Removal{Job: evacuation.NewJob(socket(on), name, show), Force: force, Drain: func(ctx context.Context) error {
 		return evacuation.NewJob(socket(name), name, show).Drain(ctx)
@@ -411,14 +411,14 @@ func (p *testPair) removeHost(on, name string, force bool) ([]api.SiteHost, erro
 func (p *testPair) checkGone(name string, hosts ...string) {
 	p.T.Helper()
 	for _, host := range hosts {
-		n := p.nodes[host]
+		n := p.hosts[host]
 		var seen string
 		isGone := func() bool {
 			overview, err := client.Socket(n.cfg.API.Socket).FetchOverview(p.T.Context())
 			must.OK(p.T, err)
-			report, err := n.node.AnswerWitness(p.T.Context(), nil)
+			report, err := n.daemon.AnswerWitness(p.T.Context(), nil)
 			must.OK(p.T, err)
-			text, err := json.Marshal([]any{overview, n.node.Status(), n.node.Cluster(p.T.Context()).Nodes, report.Peers})
+			text, err := json.Marshal([]any{overview, n.daemon.Status(), n.daemon.Cluster(p.T.Context()).Nodes, report.Peers})
 			must.OK(p.T, err)
 			seen = regexp.MustCompile(`.{0,200}("` + name + `"|node/` + name + `\b|host ` + name + ` does).{0,100}`).FindString(string(text))
 			return seen == ""
@@ -438,10 +438,10 @@ func TestOverviewRecallsNoRemovedHost(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
 	for _, host := range []string{"b", "c"} {
-		_, err := client.Socket(p.nodes[host].cfg.API.Socket).FetchOverview(t.Context())
+		_, err := client.Socket(p.hosts[host].cfg.API.Socket).FetchOverview(t.Context())
 		must.OK(t, err)
 	}
-	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
+	_, err := p.hosts["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
 	must.OK(t, err)
 	p.checkGone("a", "b", "c")
 }
@@ -452,21 +452,21 @@ func TestHostsOfNewAuthorities(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
 	p.switchOff("c")
-	_, err := p.nodes["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
+	_, err := p.hosts["b"].client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
 	must.OK(t, err)
 	p.checkIdle("a")
-	must.OK(t, p.nodes["b"].node.registry.RegisterNode(t.Context(), registry.Node{Name: "of-another-group"}))
+	must.OK(t, p.hosts["b"].daemon.registry.RegisterHost(t.Context(), registry.Node{Name: "of-another-group"}))
 	must.Come(t, "the list of b and c", func() bool {
-		return strings.Join(p.nodes["b"].node.Cluster(t.Context()).SiteHosts, " ") == "b c"
+		return strings.Join(p.hosts["b"].daemon.Cluster(t.Context()).SiteHosts, " ") == "b c"
 	})
-	if hosts := p.nodes["a"].node.Cluster(t.Context()).SiteHosts; len(hosts) > 0 {
+	if hosts := p.hosts["a"].daemon.Cluster(t.Context()).SiteHosts; len(hosts) > 0 {
 		t.Errorf("the removed host lists %v", hosts)
 	}
 }
 
 // connectEtcd returns a client of the site's etcd, and the prefix of the site's keys.
 func (p *testPair) connectEtcd() (*clientv3.Client, string) {
-	e := p.nodes["a"].cfg.Arbiter.Etcd
+	e := p.hosts["a"].cfg.Arbiter.Etcd
 	files, err := certs.Open(e.CA, e.Cert, e.Key)
 	must.OK(p.T, err)
 	conf := &tls.Config{RootCAs: files.Now().Pool, Certificates: []tls.Certificate{files.Now().Cert}}
@@ -481,7 +481,7 @@ func (p *testPair) connectEtcd() (*clientv3.Client, string) {
 func (p *testPair) awaitCertificateWarning(words string) {
 	p.T.Helper()
 	must.Come(p.T, "the warning "+words, func() bool {
-		err := p.nodes["a"].node.checkCertificate(p.T.Context())
+		err := p.hosts["a"].daemon.checkCertificate(p.T.Context())
 		return err == nil && words == "" || err != nil && words != "" && strings.Contains(err.Error(), words)
 	})
 }
@@ -492,10 +492,10 @@ func TestLostHostKeepsTheAuthorities(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b", "c")
 	etcdClient, prefix := p.connectEtcd()
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	p.switchOff("b")
 	for _, host := range []string{"b", "c", "c"} {
-		must.Come(t, "the end of the link", func() bool { return !a.node.peers.IsCutOff(host) && host == "c" || !a.node.peers.Connected(host) })
+		must.Come(t, "the end of the link", func() bool { return !a.daemon.peers.IsCutOff(host) && host == "c" || !a.daemon.peers.Connected(host) })
 		_, err := a.client.ChangeSite(t.Context(), api.SiteChange{RemoveHost: host})
 		must.OK(t, err)
 	}
@@ -526,10 +526,10 @@ func TestWarnsOfAuthorityThatStayed(t *testing.T) {
 // checkIdle waits until a removed host has no VM and no link, and says why.
 func (p *testPair) checkIdle(name string) {
 	p.T.Helper()
-	n := p.nodes[name]
+	n := p.hosts[name]
 	must.Come(p.T, "the end of all VMs and links of "+name, func() bool {
 		st, err := n.client.Status(p.T.Context())
-		return err == nil && len(st.Pairs)+len(n.node.peers.Names()) == 0 && len(st.Warnings) == 1 && strings.Contains(st.Warnings[0].What, "was removed")
+		return err == nil && len(st.Pairs)+len(n.daemon.peers.Names()) == 0 && len(st.Warnings) == 1 && strings.Contains(st.Warnings[0].What, "was removed")
 	})
 }
 
@@ -566,7 +566,7 @@ func TestSiteGetsOtherHosts(t *testing.T) {
 	p.checkGone("a", "c", "d")
 	p.checkGone("b", "c", "d")
 	for _, host := range []string{"b", "c", "d"} {
-		if log := p.nodes[host].log.String(); strings.Contains(log, `"incoming":false`) {
+		if log := p.hosts[host].log.String(); strings.Contains(log, `"incoming":false`) {
 			t.Errorf("host %s has started a VM anew:\n%s", host, log)
 		}
 	}
@@ -595,7 +595,7 @@ func TestLostHostIsRemoved(t *testing.T) {
 		t.Errorf("an unknown host: %v", err)
 	}
 	p.switchOff("a")
-	must.Come(t, "the loss of a", func() bool { return !b.node.peers.Connected("a") })
+	must.Come(t, "the loss of a", func() bool { return !b.daemon.peers.Connected("a") })
 	p.awaitPair("b", "g", "an attempt to protect it", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "host a does not answer") })
 	for range 2 {
 		answers, err := p.removeHost("b", "a", false)
@@ -638,11 +638,11 @@ func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	t.Parallel()
 	p := newSetUpSite(t, "a", "b")
 	p.create("h", p.describeVM("h", 1, 1))
-	b := p.nodes["b"].client
+	b := p.hosts["b"].client
 	refuses := func(why string) {
 		t.Helper()
 		answer, err := b.ChangeSite(t.Context(), api.SiteChange{RemoveHost: "a"})
-		if err != nil || answer.Revision != 0 || !strings.Contains(fmt.Sprint(answer.Hosts), why) || p.nodes["b"].node.roster.IsRemoved("a") {
+		if err != nil || answer.Revision != 0 || !strings.Contains(fmt.Sprint(answer.Hosts), why) || p.hosts["b"].daemon.roster.IsRemoved("a") {
 			t.Fatalf("want %q: %+v, %v", why, answer, err)
 		}
 	}
@@ -653,8 +653,8 @@ func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	if _, err := p.removeHost("b", "a", false); err == nil || strings.Contains(err.Error(), "drained") {
 		t.Errorf("the command: %v", err)
 	}
-	p.nodes["b"].stop(t)
-	_, err = p.nodes["a"].client.Do(t.Context(), "h", pair.OpStart, api.OpRequest{})
+	p.hosts["b"].stop(t)
+	_, err = p.hosts["a"].client.Do(t.Context(), "h", pair.OpStart, api.OpRequest{})
 	must.OK(t, err)
 	p.switchOff("a")
 	b = p.start("b").client
@@ -666,7 +666,7 @@ func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	var reports sync.WaitGroup
 	reports.Go(func() {
 		for ; reporting.Err() == nil; time.Sleep(200 * time.Millisecond) {
-			_ = p.nodes["b"].node.registry.RegisterNode(t.Context(), registry.Node{Name: "a", Address: p.Addr["a"]})
+			_ = p.hosts["b"].daemon.registry.RegisterHost(t.Context(), registry.Node{Name: "a", Address: p.Addr["a"]})
 		}
 	})
 	_, err = p.removeHost("b", "a", true)

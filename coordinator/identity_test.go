@@ -19,19 +19,19 @@ import (
 func TestReplacedHost(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	state, aside := p.nodes["b"].cfg.StateDir, filepath.Join(t.TempDir(), "old")
-	p.nodes["b"].stop(t)
+	state, aside := p.hosts["b"].cfg.StateDir, filepath.Join(t.TempDir(), "old")
+	p.hosts["b"].stop(t)
 	must.OK(t, os.CopyFS(aside, os.DirFS(state)))
 	must.OK(t, os.RemoveAll(state))
 	p.start("b")
 	p.protected("a", "b")
-	_, err := p.nodes["a"].client.Ask(t.Context(), "g", pair.OpSwitchover, -1)
+	_, err := p.hosts["a"].client.Ask(t.Context(), "g", pair.OpSwitchover, -1)
 	must.OK(t, err)
 	p.protected("b", "a")
-	_, err = p.nodes["b"].client.Ask(t.Context(), "g", pair.OpStop, 0)
+	_, err = p.hosts["b"].client.Ask(t.Context(), "g", pair.OpStop, 0)
 	must.OK(t, err)
 
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	must.OK(t, os.RemoveAll(state))
 	must.OK(t, os.CopyFS(state, os.DirFS(aside)))
 	b := p.start("b")
@@ -45,7 +45,7 @@ func TestReplacedHost(t *testing.T) {
 	b.stop(t)
 	must.OK(t, os.Remove(id))
 	p.start("b")
-	_, err = p.nodes["a"].client.Ask(t.Context(), "g", pair.OpStart, -1)
+	_, err = p.hosts["a"].client.Ask(t.Context(), "g", pair.OpStart, -1)
 	must.OK(t, err)
 	p.protected("a", "b")
 }
@@ -68,7 +68,7 @@ func TestCDReachesNewHost(t *testing.T) {
 	}
 	past, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	_ = p.nodes["a"].client.Events(past, func(e api.Event) error { // it ends with the context
+	_ = p.hosts["a"].client.Events(past, func(e api.Event) error { // it ends with the context
 		if e.From == pair.Syncing.String() && e.State != pair.Protected.String() {
 			t.Errorf("the copy of the CD counts as a failure: %s", e.Reason)
 		}

@@ -38,7 +38,7 @@ func TestOnePairsMistake(t *testing.T) {
 				return
 			}
 		}
-		t.Fatalf("%s did not come: %+v\nlogs:\n%s\n%s", what, last, a.log, p.nodes["b"].log)
+		t.Fatalf("%s did not come: %+v\nlogs:\n%s\n%s", what, last, a.log, p.hosts["b"].log)
 	}
 	await("protection of the other pair", func(g, h api.PairStatus) bool {
 		return g.Pair == "g" && g.Protected() && h.Pair == "h" && strings.Contains(h.Reason, "br1 is not VLAN-aware")

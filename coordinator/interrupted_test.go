@@ -33,7 +33,7 @@ func (r *restarting) interrupt(fault string, release func()) (hosts string) {
 	how, host, _ := strings.Cut(fault, " ")
 	switch how {
 	case "stop":
-		r.nodes[host].stop(r.T)
+		r.hosts[host].stop(r.T)
 	case "kill":
 		r.kill(host)
 	case "power", "loss":
@@ -44,7 +44,7 @@ func (r *restarting) interrupt(fault string, release func()) (hosts string) {
 	for name, gate := range r.gates {
 		gate.refuses.Store(nil)
 		gate.swallows.Store(false)
-		r.nodes[name].plat.FailLaunches(nil)
+		r.hosts[name].plat.FailLaunches(nil)
 	}
 	switch release(); how {
 	case "loss":
@@ -70,7 +70,7 @@ func newParted(t *testing.T) *restarting {
 	must.OK(t, err)
 	r.boot("b")
 	r.awaitState("b", "standby", "none")
-	_, err = r.nodes["b"].client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{Force: true})
+	_, err = r.hosts["b"].client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{Force: true})
 	must.OK(t, err)
 	r.crash("b")
 	must.OK(t, os.WriteFile(record, backup, 0o600))
@@ -87,7 +87,7 @@ func newParted(t *testing.T) *restarting {
 }
 
 func (r *restarting) choose() {
-	apiClient := r.nodes["b"].client
+	apiClient := r.hosts["b"].client
 	go func() {
 		_, err := apiClient.Do(r.T.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b", Grace: "1m"})
 		r.done <- err
@@ -121,13 +121,13 @@ func TestFailedChoiceIsVoid(t *testing.T) {
 	t.Parallel()
 	r := newParted(t)
 	r.first.Lock()
-	_, err := r.nodes["b"].client.Do(t.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b"})
+	_, err := r.hosts["b"].client.Do(t.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b"})
 	if err == nil || !strings.Contains(err.Error(), "has not shut down within") {
 		t.Fatalf("the choice ends with %v", err)
 	}
 	r.release()
 	r.awaitState("a", "stopped", "none")
-	if record := r.nodes["a"].node.roster.Driver("g").LastRecord(); !record.Ended || strings.Contains(record.Reason, restart.Choice) {
+	if record := r.hosts["a"].daemon.roster.Driver("g").LastRecord(); !record.Ended || strings.Contains(record.Reason, restart.Choice) {
 		t.Errorf("the record is %s: %s", record, record.Reason)
 	}
 }
@@ -183,7 +183,7 @@ func TestInterruptedDrain(t *testing.T) {
 
 // relayAPI returns a socket that leads to a host's API, and shows each answer to see first.
 func (r *restarting) relayAPI(host string, see func(*http.Response) error) client.Socket {
-	socket := r.nodes[host].cfg.API.Socket
+	socket := r.hosts[host].cfg.API.Socket
 	listener, err := net.Listen("unix", socket+"2")
 	must.OK(r.T, err)
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: &httputil.ReverseProxy{

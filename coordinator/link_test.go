@@ -9,10 +9,10 @@ import (
 func TestCopyRateReachesBothHosts(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	nodes := []*testNode{p.start("a"), p.start("b")}
+	hosts := []*testHost{p.start("a"), p.start("b")}
 	p.awaitProtection("g", 0)
 	p.mustSet("b", "", "copy_rate", "50M")
-	for _, n := range nodes {
-		must.Come(t, "the limit on "+n.name, func() bool { return n.node.peers.CopyRate() == 50<<20 })
+	for _, n := range hosts {
+		must.Come(t, "the limit on "+n.name, func() bool { return n.daemon.peers.CopyRate() == 50<<20 })
 	}
 }

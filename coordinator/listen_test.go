@@ -19,7 +19,7 @@ func TestStartWithoutAddress(t *testing.T) {
 	p.Addr["a"] = net.JoinHostPort("192.0.2.77", port) // RFC 5737
 	a := p.start("a")
 	p.awaitState("a", "solo", "speaker")
-	if err := a.node.checkListen(t.Context()); err == nil || !strings.Contains(err.Error(), "does not have the address 192.0.2.77") {
+	if err := a.daemon.checkListen(t.Context()); err == nil || !strings.Contains(err.Error(), "does not have the address 192.0.2.77") {
 		t.Errorf("the supervision says %v", err)
 	}
 }

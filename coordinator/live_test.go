@@ -33,7 +33,7 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	before, primary, secondary := p.awaitProtection("g", 0), p.QEMU("a"), p.QEMU("b")
-	for key := range p.nodes["a"].node.roster.Driver("g").Config().ListValues() {
+	for key := range p.hosts["a"].daemon.roster.Driver("g").Config().ListValues() {
 		when := policy.FindEffect(key).When
 		if isLive := (when == policy.AtOnce || when == policy.NextCopy) && policy.Allows(policy.Setting, key); isLive != (liveValues[key] != "") {
 			t.Errorf("%s has the class %s: correct liveValues", key, when)
@@ -41,14 +41,14 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 	}
 	keys := slices.Sorted(maps.Keys(liveValues))
 	var wg sync.WaitGroup
-	for node, keys := range map[string][]string{"a": keys[:len(keys)/2], "b": keys[len(keys)/2:]} {
+	for host, keys := range map[string][]string{"a": keys[:len(keys)/2], "b": keys[len(keys)/2:]} {
 		wg.Go(func() {
 			for _, key := range keys {
-				answer, err := p.set(node, "g", key, liveValues[key])
+				answer, err := p.set(host, "g", key, liveValues[key])
 				if err != nil || answer.NewSecondary != "" || answer.Changed[0].Effect != string(policy.FindEffect(key).When) {
-					t.Errorf("%s on %s: %+v, %v", key, node, answer, err)
+					t.Errorf("%s on %s: %+v, %v", key, host, answer, err)
 				}
-				p.nodes["a"].node.Status()
+				p.hosts["a"].daemon.Status()
 			}
 		})
 	}
@@ -59,7 +59,7 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 	}
 	st := p.awaitProtection("g", 0)
 	if st.Generation != before.Generation || p.QEMU("a") != primary || p.QEMU("b") != secondary || st.Mode != "epoch" || st.GraceMS != 40_000 {
-		t.Fatalf("generation %d, and then %+v\n%s", before.Generation, st, p.nodes["a"].log)
+		t.Fatalf("generation %d, and then %+v\n%s", before.Generation, st, p.hosts["a"].log)
 	}
 	primary.Die("lost")
 	if st := p.awaitState("b", "solo", "speaker"); p.QEMU("b") != secondary || st.Mode != "epoch" {
@@ -73,10 +73,10 @@ func TestSettingsKeepTheProtection(t *testing.T) {
 func TestPausedVMTakesSettings(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
+	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
 	p.mustSet("b", "g", "mode", "epoch")
-	if st, _ := p.nodes["a"].node.PairStatus("g"); !st.Paused || !strings.HasPrefix(st.Mode, "epoch") {
+	if st, _ := p.hosts["a"].daemon.PairStatus("g"); !st.Paused || !strings.HasPrefix(st.Mode, "epoch") {
 		t.Errorf("afterwards: %+v", st)
 	}
 	if _, err := p.set("b", "g", "encryption", "plain"); err == nil || !strings.Contains(err.Error(), "paused") {
@@ -103,7 +103,7 @@ func TestNewSecondaryIsAnnounced(t *testing.T) {
 		t.Errorf("colod reload: %+v", changes)
 	}
 	p.awaitProtection("g", st.Generation)
-	for name, n := range p.nodes {
+	for name, n := range p.hosts {
 		if log := fmt.Sprint(n.log); strings.Contains(log, "colod is being stopped") {
 			t.Errorf("the log of %s:\n%s", name, log)
 		}
@@ -120,7 +120,7 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 	p.start("b")
 	p.protected("a", "b")
 	p.mustSet("a", "g", "mode", "epoch")
-	c := p.start("c").node
+	c := p.start("c").daemon
 	must.Come(t, "c is connected", func() bool { return c.peers.Peer("a") != nil && c.peers.Connected("b") })
 	answer, err := p.set("c", "g", "encryption", "plain")
 	if must.OK(t, err); !strings.HasPrefix(answer.NewSecondary, "state.encryption has changed") {
@@ -133,7 +133,7 @@ func TestThirdHostAnnouncesNewSecondary(t *testing.T) {
 func TestDrainedHostKeepsItsVMRunning(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a, qemu := p.nodes["a"], p.QEMU("a")
+	a, qemu := p.hosts["a"], p.QEMU("a")
 	must.OK(t, statedir.WriteDrain(a.cfg.StateDir, hostapi.DrainState{Drained: true}))
 	if _, err := a.client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "keeps running, because it would not be started again: host a is drained") {
 		t.Errorf("a restart: %v", err)

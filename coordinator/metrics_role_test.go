@@ -57,7 +57,7 @@ func TestRoleMetrics(t *testing.T) {
 			t.Fatalf("%s %s %q: %d %.200s", method, path, header, code, body)
 		}
 	}
-	n, names, wildcard := p.nodes["a"], strings.NewReplacer("{name}", "g", "{host}", "b", "{$}", ""), regexp.MustCompile(`\{.*?\}`)
+	n, names, wildcard := p.hosts["a"], strings.NewReplacer("{name}", "g", "{host}", "b", "{$}", ""), regexp.MustCompile(`\{.*?\}`)
 	for _, pattern := range append(server.New(server.Options{Config: n.cfg}).Routes().Patterns,
 		"GET /v1/session", "POST /v1/session", "DELETE /v1/session", "POST /metrics", "GET /metrics/../v1/status") {
 		method, path, has := strings.Cut(wildcard.ReplaceAllString(names.Replace(pattern), "x"), " ")

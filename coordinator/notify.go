@@ -20,7 +20,7 @@ import (
 func (d *Daemon) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
-		Config: &d.roster.Applied().Notify, Node: d.cfg.Node, StateDir: d.cfg.StateDir, Log: d.log, Look: func() []notify.Guest { return d.lookAtGuests(&board) },
+		Config: &d.roster.Applied().Notify, Host: d.cfg.Node, StateDir: d.cfg.StateDir, Log: d.log, Look: func() []notify.Guest { return d.lookAtGuests(&board) },
 		Snapshot: d.server.LastSnapshot, IsTrial: trial.Is, Judge: func() []api.PairStatus { return d.server.Judge().Pairs },
 	})
 	d.notifier.Store(notifier)

@@ -44,27 +44,27 @@ func TestMessages(t *testing.T) {
 	start("a")
 	start("b")
 	p.protected("a", "b")
-	for _, n := range p.nodes {
+	for _, n := range p.hosts {
 		a, err := n.client.TestNotify(t.Context())
 		if err != nil || len(a.Tried) != 1 || !a.Tried[0].OK || a.Tried[0].Way != "webhook" {
 			t.Fatalf("test on %s: %+v, %v", n.name, a, err)
 		}
-		if m := <-got; m.Node != n.name || len(m.Events) != 0 {
+		if m := <-got; m.Host != n.name || len(m.Events) != 0 {
 			t.Errorf("test message %+v", m)
 		}
 	}
-	next := func(kind, node, reason string) {
+	next := func(kind, host, reason string) {
 		t.Helper()
 		select {
 		case m := <-got:
-			if len(m.Events) != 1 || m.Events[0].Event != kind || m.Events[0].Node != node || m.Events[0].Guest != "g" || m.Node != "b" || !strings.Contains(m.Events[0].Reason, reason) {
+			if len(m.Events) != 1 || m.Events[0].Event != kind || m.Events[0].Host != host || m.Events[0].Guest != "g" || m.Host != "b" || !strings.Contains(m.Events[0].Reason, reason) {
 				t.Fatalf("got %+v, want %s from b, since %q", m, kind, reason)
 			}
 			if v := m.Events[0].Verdict; v == nil || !strings.Contains(m.Text, "\nState: "+v.Word+". "+v.Why) {
 				t.Errorf("the message lacks the verdict %+v:\n%s", v, m.Text)
 			}
 		case <-time.After(patience):
-			t.Fatalf("no message %s; log of b:\n%s", kind, p.nodes["b"].log)
+			t.Fatalf("no message %s; log of b:\n%s", kind, p.hosts["b"].log)
 		}
 	}
 	p.crash("a")
@@ -72,8 +72,8 @@ func TestMessages(t *testing.T) {
 	start("a")
 	p.protected("b", "a")
 	next("protected", "b", "protected by host a")
-	p.nodes["a"].stop(t)
-	p.nodes["b"].stop(t)
+	p.hosts["a"].stop(t)
+	p.hosts["b"].stop(t)
 	if len(got) > 0 {
 		t.Errorf("one message too many: %+v", <-got)
 	}
@@ -113,9 +113,9 @@ func TestEachOutageIsReported(t *testing.T) {
 			event: "booted", reason: "because"},
 		"the daemons restart meanwhile": {cause: func(p outage) {
 			qemu := p.QEMU("b")
-			p.nodes["a"].stop(p.T)
+			p.hosts["a"].stop(p.T)
 			p.awaitState("b", "solo", "speaker")
-			p.nodes["b"].stop(p.T)
+			p.hosts["b"].stop(p.T)
 			qemu.Die("killed")
 			p.run("b", "a")
 		}, event: "booted", reason: "had gone down while colod was stopped on host b."},
@@ -125,7 +125,7 @@ func TestEachOutageIsReported(t *testing.T) {
 		"the VM is down again, and only the other host saw it served": {cause: func(p outage) {
 			leaveDown(p)
 			p.await(string(notify.NotServed))
-			p.nodes["a"].stop(p.T)
+			p.hosts["a"].stop(p.T)
 			p.run("b")
 			p.await("booted")
 			p.crash("b")
@@ -182,12 +182,12 @@ func TestEachOutageIsReported(t *testing.T) {
 				t.Errorf("the reason lacks %q", c.reason)
 			}
 			if !c.isBannerBehind {
-				banner := p.nodes[got.Node].node.timeline.Select("", time.Time{}).LastOutage
+				banner := p.hosts[got.Host].daemon.timeline.Select("", time.Time{}).LastOutage
 				if len(banner) != 1 || !banner[0].IsBoot() || !strings.Contains(got.Reason, banner[0].What) {
 					t.Errorf("the banner has %+v", banner)
 				}
 			}
-			for _, n := range p.nodes {
+			for _, n := range p.hosts {
 				n.stop(t)
 			}
 			if moves := find(notify.TakenOver); len(moves) != 1 || moves[0].From != "a" || len(find("booted")) > 1 {
@@ -226,7 +226,7 @@ func TestAlertMessages(t *testing.T) {
 				}
 				return
 			case <-limit:
-				t.Fatalf("no message %q; log:\n%s", subject, p.nodes["a"].log)
+				t.Fatalf("no message %q; log:\n%s", subject, p.hosts["a"].log)
 			}
 		}
 	}
@@ -236,11 +236,11 @@ func TestAlertMessages(t *testing.T) {
 		must.Come(t, "a folder at "+path, func() bool { return os.MkdirAll(path+"/x", 0o700) == nil })
 		return path
 	}
-	obstacle := blockProbe(p.nodes["a"].node.cfg.StateDir)
+	obstacle := blockProbe(p.hosts["a"].daemon.cfg.StateDir)
 	await("state_dir on a does not work")
 	must.OK(t, os.RemoveAll(obstacle))
 	await("resolved: state_dir on a does not work")
-	blockProbe(p.nodes["a"].node.cfg.RunDir)
+	blockProbe(p.hosts["a"].daemon.cfg.RunDir)
 	await("run_dir on a does not work")
 }
 
@@ -251,7 +251,7 @@ func TestTimeLost(t *testing.T) {
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	a, b := p.nodes["a"].node, p.nodes["b"].node
+	a, b := p.hosts["a"].daemon, p.hosts["b"].daemon
 	must.OK(t, a.roster.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpPause}))
 	time.Sleep(200 * time.Millisecond) // the pause that is measured
 	must.OK(t, a.roster.Driver("g").Ask(t.Context(), pair.Ask{Op: pair.OpCont}))

@@ -495,7 +495,7 @@ func TestOpenAPIAnswers(t *testing.T) {
 	defer cancel()
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var d net.Dialer
-		return d.DialContext(ctx, "unix", p.nodes["a"].cfg.API.Socket)
+		return d.DialContext(ctx, "unix", p.hosts["a"].cfg.API.Socket)
 	}}}
 	var call func(method, path, body, route string, want int)
 	call = func(method, path, body, route string, want int) {
@@ -528,7 +528,7 @@ func TestOpenAPIAnswers(t *testing.T) {
 	get("/v1/pairs/g", "/v1/pairs/{name}", 200)
 	get("/v1/pairs/nobody", "/v1/pairs/{name}", 404)
 	for {
-		a, err := p.nodes["a"].client.Series(ctx, "g", 0)
+		a, err := p.hosts["a"].client.Series(ctx, "g", 0)
 		must.OK(t, err)
 		if len(a.Points) > 0 {
 			break

@@ -19,7 +19,7 @@ import (
 )
 
 // failing reports whether the host's status says that a part has failed, with a reason.
-func (n *testNode) failing(t *testing.T, part, reason string) func() bool {
+func (n *testHost) failing(t *testing.T, part, reason string) func() bool {
 	return func() bool {
 		st, err := n.client.Status(t.Context())
 		return err == nil && slices.ContainsFunc(st.Supervision, func(s api.SupervisedPart) bool {
@@ -29,7 +29,7 @@ func (n *testNode) failing(t *testing.T, part, reason string) func() bool {
 }
 
 // works reports whether the host's status says that a part works.
-func (n *testNode) works(t *testing.T, part string) func() bool {
+func (n *testHost) works(t *testing.T, part string) func() bool {
 	return func() bool {
 		st, err := n.client.Status(t.Context())
 		return err == nil && slices.ContainsFunc(st.Supervision, func(s api.SupervisedPart) bool { return s.Part == part && s.State == "ok" })

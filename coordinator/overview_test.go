@@ -18,7 +18,7 @@ import (
 	"colod/proxy"
 )
 
-func fetchJSON[T any](t *testing.T, n *testNode, path string) (v T) {
+func fetchJSON[T any](t *testing.T, n *testHost, path string) (v T) {
 	t.Helper()
 	resp, err := n.client.Open(t.Context(), http.MethodGet, path, nil)
 	must.OK(t, err)
@@ -27,7 +27,7 @@ func fetchJSON[T any](t *testing.T, n *testNode, path string) (v T) {
 	return v
 }
 
-func awaitAPI(t *testing.T, n *testNode) {
+func awaitAPI(t *testing.T, n *testHost) {
 	t.Helper()
 	must.Come(t, "an answer of node "+n.name, func() bool { _, err := n.client.Status(t.Context()); return err == nil })
 }
@@ -59,7 +59,7 @@ func TestOverview(t *testing.T) {
 	now := time.Now()
 	must.OK(t, a.client.ReportBackup(t.Context(), "g", api.BackupOutcome{Time: now.Add(-time.Hour), Path: "/older"}))
 	must.OK(t, b.client.ReportBackup(t.Context(), "g", api.BackupOutcome{Time: now, Path: "/newer"}))
-	await := func(n *testNode, what string, cond func(*api.Overview, *api.OverviewGuest) bool) (o api.Overview) {
+	await := func(n *testHost, what string, cond func(*api.Overview, *api.OverviewGuest) bool) (o api.Overview) {
 		t.Helper()
 		must.Come(t, what+" on node "+n.name, func() bool {
 			o = fetchJSON[api.Overview](t, n, "/v1/overview")
@@ -68,7 +68,7 @@ func TestOverview(t *testing.T) {
 		return o
 	}
 
-	for _, n := range []*testNode{b, c} {
+	for _, n := range []*testHost{b, c} {
 		o := await(n, "the primary's figures", func(o *api.Overview, g *api.OverviewGuest) bool {
 			return g.Cost != nil && g.Status.Divergences.Count > 0 && len(g.Machine.Cards[0].IPs) > 0 &&
 				len(o.Hosts) == 3 && !slices.ContainsFunc(o.Hosts, func(h api.OverviewHost) bool { return h.Problem != "" || h.MemTotal == 0 })

@@ -29,9 +29,9 @@ func TestTunnelNeedsToken(t *testing.T) {
 		p.mustSet("a", "", "api.tokens."+name, value)
 		tokens[role] = `{"token":"` + token + `"}`
 	}
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	sockets := map[string]string{
-		"localhost:8080": filepath.Join(a.cfg.RunDir, "page.sock"), "localhost:8081": filepath.Join(p.nodes["b"].cfg.RunDir, "page.sock"), "localhost:8082": a.cfg.API.Socket,
+		"localhost:8080": filepath.Join(a.cfg.RunDir, "page.sock"), "localhost:8081": filepath.Join(p.hosts["b"].cfg.RunDir, "page.sock"), "localhost:8082": a.cfg.API.Socket,
 	}
 	jar, err := cookiejar.New(nil)
 	must.OK(t, err)
@@ -39,7 +39,7 @@ func TestTunnelNeedsToken(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, "unix", sockets[address])
 	}}}
 	p.await("b", "the tokens", func(api.PairStatus) bool {
-		text, _ := os.ReadFile(filepath.Join(p.nodes["b"].cfg.StateDir, "site-files", "api.tokens"))
+		text, _ := os.ReadFile(filepath.Join(p.hosts["b"].cfg.StateDir, "site-files", "api.tokens"))
 		return strings.Count(string(text), "may-") == len(tokens)
 	})
 	for _, step := range []struct {

@@ -112,7 +112,7 @@ func TestPageInChromium(t *testing.T) {
 				return "", nil
 			},
 			"fail a backup": func(why string) (string, error) {
-				a.node.timeline.Record(time.Now(), timeline.Fact{Kind: timeline.BackupFailed, VM: "g", Host: "a", Detail: why})
+				a.daemon.timeline.Record(time.Now(), timeline.Fact{Kind: timeline.BackupFailed, VM: "g", Host: "a", Detail: why})
 				return "", nil
 			},
 			"take state_dir away": func(string) (string, error) { return "", os.Rename(a.cfg.StateDir, a.cfg.StateDir+".away") },

@@ -17,12 +17,12 @@ func TestPassedOn(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	for _, asked := range []string{"a", "b"} {
-		err := p.nodes[asked].client.Backup(t.Context(), "g", api.BackupRequest{}, func(context.Context, *api.BackupSnapshot) error { return errors.New("taken") })
+		err := p.hosts[asked].client.Backup(t.Context(), "g", api.BackupRequest{}, func(context.Context, *api.BackupSnapshot) error { return errors.New("taken") })
 		if err == nil || !strings.Contains(err.Error(), "colod manages no disks") || api.CodeOf(err) != api.CodeNoDisks {
 			t.Errorf("asked on node %s: %v", asked, err)
 		}
 	}
-	entries, err := p.nodes["a"].client.Audit(t.Context(), 10, "g")
+	entries, err := p.hosts["a"].client.Audit(t.Context(), 10, "g")
 	must.OK(t, err)
 	who := ""
 	for _, e := range entries {
@@ -33,8 +33,8 @@ func TestPassedOn(t *testing.T) {
 	if !strings.Contains(who, "through host b;") {
 		t.Errorf("asked for by %q", who)
 	}
-	p.nodes["a"].stop(t)
-	err = p.nodes["b"].client.Backup(t.Context(), "g", api.BackupRequest{}, nil)
+	p.hosts["a"].stop(t)
+	err = p.hosts["b"].client.Backup(t.Context(), "g", api.BackupRequest{}, nil)
 	if err == nil || !strings.Contains(err.Error(), "runs on host a, which ") {
 		t.Errorf("without the primary's node: %v", err)
 	}

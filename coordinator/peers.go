@@ -25,7 +25,7 @@ func (d *Daemon) HandleUp(host string) {
 	// These facts lack the views of the VMs, which tellFacts sends a moment later. Collecting the
 	// views waits for the drivers' loops, and a report that the host is lost again must not wait
 	// for those loops.
-	d.peers.Send(host, peer.NodeItself, factsKind, facts{Node: d.entry(), Tries: true, Site: d.roster.Digest(), Timeline: d.timeline.Digest()})
+	d.peers.Send(host, peer.HostItself, factsKind, facts{Host: d.entry(), Tries: true, Site: d.roster.Digest(), Timeline: d.timeline.Digest()})
 	wake(d.met)
 	for _, drv := range d.roster.Drivers() {
 		drv.Peers.Up(host)
@@ -78,7 +78,7 @@ func (d *Daemon) IsMuted(vm string) bool { return trial.Is(vm) && d.trial.IsSile
 // HandleMessage gives a message about a VM to the VM's driver, or to the roster if there is no
 // driver. It ignores a message about the sending host whose kind this colod does not know.
 func (d *Daemon) HandleMessage(from, vm, kind string, body []byte) {
-	if vm == peer.NodeItself {
+	if vm == peer.HostItself {
 		switch kind {
 		case events.MessageKind:
 			d.timeline.TakeEntry(from, body)

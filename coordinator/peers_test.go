@@ -29,11 +29,11 @@ func TestHostThatIsTooOld(t *testing.T) {
 				p.await(name, "the cure in the verdict", func(s api.PairStatus) bool {
 					return s.Peer.Up && s.Speaker == "a" && s.Standby == "" && s.Verdict != nil && strings.Contains(s.Verdict.Why, cure)
 				})
-				if log := p.nodes[name].log.String(); strings.Contains(log, "considered lost") {
+				if log := p.hosts[name].log.String(); strings.Contains(log, "considered lost") {
 					t.Errorf("host %s has lost the other host:\n%s", name, log)
 				}
 			}
-			if p.nodes["b"].node.roster.Driver("g").QEMU() != nil {
+			if p.hosts["b"].daemon.roster.Driver("g").QEMU() != nil {
 				t.Error("host b has a QEMU")
 			}
 			other := map[string]string{"a": "b", "b": "a"}[old]
@@ -42,7 +42,7 @@ func TestHostThatIsTooOld(t *testing.T) {
 			}
 
 			// The upgrade restarts colod on that host.
-			p.nodes[old].stop(t)
+			p.hosts[old].stop(t)
 			p.start(old)
 			p.protected("a", "b")
 			if p.QEMU("a") != qemu {

@@ -18,7 +18,7 @@ func TestCheckpointsAreRecorded(t *testing.T) {
 	p := newProtectedPair(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	client := p.nodes["a"].client
+	client := p.hosts["a"].client
 	for range 3 {
 		if _, err := client.Ask(ctx, "g", pair.OpCheckpoint, -1); err != nil {
 			t.Fatal(err)

@@ -16,7 +16,7 @@ func TestRoutesWhilePairsComeAndGo(t *testing.T) {
 	p.bare = true
 	a := p.start("a")
 	p.awaitState("a", "solo", "speaker")
-	api := a.node.server.Routes()
+	api := a.daemon.server.Routes()
 	q := a.cfg.Pairs[0]
 	q.Name, q.Network.Tap = "h", "vm1"
 	var wg sync.WaitGroup
@@ -36,11 +36,11 @@ func TestRoutesWhilePairsComeAndGo(t *testing.T) {
 		})
 	}
 	for range 3 {
-		if err := a.node.roster.Add(&q); err != nil {
+		if err := a.daemon.roster.Add(&q); err != nil {
 			t.Error(err)
 			break
 		}
-		a.node.roster.Retire(a.node.roster.Driver("h"))
+		a.daemon.roster.Retire(a.daemon.roster.Driver("h"))
 	}
 	ended.Store(true)
 	wg.Wait()

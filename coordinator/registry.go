@@ -67,7 +67,7 @@ func (d *Daemon) keepRegistry() {
 	for {
 		err := d.writeRegistry(r)
 		if err == nil {
-			err = d.learnNodes(r)
+			err = d.learnHosts(r)
 		}
 		switch {
 		case d.ctx.Err() != nil:
@@ -108,20 +108,20 @@ func (d *Daemon) writeRegistry(r registry.Registry) error {
 	if d.roster.IsRemoved(d.cfg.Node) {
 		return nil
 	}
-	if err := r.RegisterNode(d.ctx, d.entry()); err != nil {
+	if err := r.RegisterHost(d.ctx, d.entry()); err != nil {
 		return err
 	}
 	return r.Publish(d.ctx, d.views()...)
 }
 
-// learnNodes makes links to hosts that the configuration does not name. A spare has links to all
+// learnHosts makes links to hosts that the configuration does not name. A spare has links to all
 // other hosts, and every host has links to all spares.
-func (d *Daemon) learnNodes(r registry.Registry) error {
-	nodes, err := r.Nodes(d.ctx)
+func (d *Daemon) learnHosts(r registry.Registry) error {
+	hosts, err := r.Hosts(d.ctx)
 	if err != nil {
 		return err
 	}
-	for _, e := range nodes {
+	for _, e := range hosts {
 		if e.Spare || d.cfg.Spare.Bridge != "" {
 			if d.peers.Add(config.PairNode{Name: e.Name, Address: e.Address, Paths: e.Paths}) {
 				d.log.Info().Str("peer", e.Name).Str("address", e.Address).Bool("spare", e.Spare).Msg("host learned from the registry")
@@ -149,13 +149,13 @@ func (d *Daemon) Cluster(ctx context.Context) api.Cluster {
 	if r := d.registry; r != nil {
 		ctx, cancel := context.WithTimeout(ctx, d.cfg.Arbiter.Limit())
 		defer cancel()
-		nodes, err := r.Nodes(ctx)
+		hosts, err := r.Hosts(ctx)
 		if err == nil {
 			c.Pairs, err = r.Pairs(ctx)
 		}
 		if err == nil {
 			c.Source = "registry"
-			for _, e := range nodes {
+			for _, e := range hosts {
 				c.Nodes = append(c.Nodes, api.ClusterNode{Node: d.findNewestEntry(e)})
 			}
 		} else {
@@ -225,7 +225,7 @@ func (d *Daemon) findNewestEntry(e registry.Node) registry.Node {
 // collectFromLinks returns the hosts and VMs that this host knows of without the registry: its own,
 // and those that other hosts have reported over their links.
 func (d *Daemon) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
-	nodes := []api.ClusterNode{{Node: d.entry()}}
+	hosts := []api.ClusterNode{{Node: d.entry()}}
 	pairs := map[string]*registry.Pair{}
 	add := func(views []registry.View) {
 		for _, v := range views {
@@ -238,7 +238,7 @@ func (d *Daemon) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
 	add(d.views())
 	entries, views := d.peers.ListLastReports()
 	for _, e := range entries {
-		nodes = append(nodes, api.ClusterNode{Node: e})
+		hosts = append(hosts, api.ClusterNode{Node: e})
 	}
 	add(views)
 	for _, drv := range d.roster.Drivers() {
@@ -246,12 +246,12 @@ func (d *Daemon) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
 			p.Record = drv.LastRecord()
 		}
 	}
-	slices.SortFunc(nodes, func(a, b api.ClusterNode) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(hosts, func(a, b api.ClusterNode) int { return strings.Compare(a.Name, b.Name) })
 	all := []registry.Pair{}
 	for _, name := range slices.Sorted(maps.Keys(pairs)) {
 		p := pairs[name]
 		slices.SortFunc(p.Views, func(a, b registry.View) int { return strings.Compare(a.Node, b.Node) })
 		all = append(all, *p)
 	}
-	return nodes, all
+	return hosts, all
 }

@@ -33,38 +33,38 @@ func (p *testPair) describeSecondPair(bridge, more string) string {
 }
 
 // reload writes a host's file, with more behind the entry of g, and has the file applied.
-func (p *testPair) reload(node, more string) []api.ConfigChange {
+func (p *testPair) reload(host, more string) []api.ConfigChange {
 	p.T.Helper()
 	p.PairYAML = more
-	p.Config(node)
-	answer, err := p.nodes[node].client.Reload(p.T.Context())
+	p.Config(host)
+	answer, err := p.hosts[host].client.Reload(p.T.Context())
 	must.OK(p.T, err)
 	return answer.Changes
 }
 
 // expectReload fails unless the reload has exactly one change, whose reason contains that of want.
-func (p *testPair) expectReload(node, more string, want api.ConfigChange) {
+func (p *testPair) expectReload(host, more string, want api.ConfigChange) {
 	p.T.Helper()
-	got := p.reload(node, more)
+	got := p.reload(host, more)
 	if len(got) == 1 && strings.Contains(got[0].Reason, want.Reason) {
 		want.Reason = got[0].Reason
 	}
 	if !reflect.DeepEqual(got, []api.ConfigChange{want}) {
-		p.T.Fatalf("reload on %s: %+v, want %+v\n%s", node, got, want, p.nodes[node].log)
+		p.T.Fatalf("reload on %s: %+v, want %+v\n%s", host, got, want, p.hosts[host].log)
 	}
 }
 
 // awaitPair is await for a host with several VMs.
-func (p *testPair) awaitPair(node, name, what string, cond func(api.PairStatus) bool) api.PairStatus {
+func (p *testPair) awaitPair(host, name, what string, cond func(api.PairStatus) bool) api.PairStatus {
 	p.T.Helper()
 	var st api.PairStatus
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		var known bool
-		if st, known = p.nodes[node].node.PairStatus(name); known && cond(st) {
+		if st, known = p.hosts[host].daemon.PairStatus(name); known && cond(st) {
 			return st
 		}
 	}
-	p.T.Fatalf("node %s: %s of %s did not come: %+v\n%s\n%s", node, what, name, st, p.nodes["a"].log, p.nodes["b"].log)
+	p.T.Fatalf("node %s: %s of %s did not come: %+v\n%s\n%s", host, what, name, st, p.hosts["a"].log, p.hosts["b"].log)
 	return st
 }
 
@@ -85,8 +85,8 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 			p := newProtectedPair(t)
 			g, primary, secondary := p.awaitProtection("g", 0), p.QEMU("a"), p.QEMU("b")
 			h := p.describeSecondPair("br0", "")
-			for _, node := range order {
-				p.expectReload(node, h, api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Applied: true})
+			for _, host := range order {
+				p.expectReload(host, h, api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Applied: true})
 			}
 			st := p.awaitProtection("h", 0)
 			if changes := p.reload("a", "\n# a comment moves the lines\n"+h); len(changes) > 0 {
@@ -97,7 +97,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 			p.expectReload(order[0], h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
 			generation := st.Generation
 			st = p.awaitProtection("h", 0)
-			if changes := p.reload(order[1], h); len(changes) > 0 || p.nodes[order[1]].node.roster.Driver("h").Config().Mode != "epoch" {
+			if changes := p.reload(order[1], h); len(changes) > 0 || p.hosts[order[1]].daemon.roster.Driver("h").Config().Mode != "epoch" {
 				t.Errorf("the same edit on the other node: %+v", changes)
 			}
 			if st.Mode != "epoch" || st.Speaker != "a" || st.Generation != generation {
@@ -105,12 +105,12 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 			}
 
 			p.expectReload("a", "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Reason: "colod delete h"})
-			_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
+			_, err := p.hosts["a"].client.Do(t.Context(), "h", pair.OpDelete, api.OpRequest{})
 			must.OK(t, err)
-			for _, node := range order {
-				changes := p.reload(node, "") // a may have caught up with its file already
-				if left := p.nodes[node].node.Status().Pairs; len(left) != 1 {
-					t.Errorf("node %s has %+v after %+v", node, left, changes)
+			for _, host := range order {
+				changes := p.reload(host, "") // a may have caught up with its file already
+				if left := p.hosts[host].daemon.Status().Pairs; len(left) != 1 {
+					t.Errorf("node %s has %+v after %+v", host, left, changes)
 				}
 			}
 			if now := p.awaitProtection("g", 0); now.Generation != g.Generation || p.QEMU("a") != primary || p.QEMU("b") != secondary {
@@ -128,19 +128,19 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 	st, guest := p.awaitProtection("g", 0), p.QEMU("a")
 	for i := range 5 {
 		p.PairYAML = fmt.Sprintf("    state: {encryption: %s}\n", []string{"plain", "tls"}[i%2])
-		done := make(chan error, len(p.nodes))
-		for name, n := range p.nodes {
+		done := make(chan error, len(p.hosts))
+		for name, n := range p.hosts {
 			p.Config(name)
 			go func() {
 				_, err := n.client.Reload(t.Context())
 				done <- err
 			}()
 		}
-		for range p.nodes {
+		for range p.hosts {
 			must.OK(t, <-done)
 		}
 		if st = p.awaitProtection("g", st.Generation); st.Speaker != "a" || p.QEMU("a") != guest || !guest.Lives() {
-			t.Fatalf("the guest was moved or started anew: %+v\n%s", st, p.nodes["a"].log)
+			t.Fatalf("the guest was moved or started anew: %+v\n%s", st, p.hosts["a"].log)
 		}
 	}
 	copied := p.QEMU("b")
@@ -155,7 +155,7 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 func TestReloadRefuses(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a, before := p.nodes["a"], p.awaitProtection("g", 0)
+	a, before := p.hosts["a"], p.awaitProtection("g", 0)
 
 	p.expectReload("a", "log: {level: debug}\n", api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"log"}, Reason: "systemctl restart colod"})
 	p.expectReload("a", "fencing: {command: [/bin/true]}\n", api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"fencing"}, Reason: "systemctl restart colod"})
@@ -180,11 +180,11 @@ func TestReloadRefuses(t *testing.T) {
 	if changes := p.reload("a", ""); len(changes) > 0 {
 		t.Errorf("the first file again: %+v", changes)
 	}
-	if now := a.node.Status().Pairs; len(now) != 1 || now[0].Generation != before.Generation || !now[0].Protected() {
+	if now := a.daemon.Status().Pairs; len(now) != 1 || now[0].Generation != before.Generation || !now[0].Protected() {
 		t.Errorf("afterwards: %+v", now)
 	}
 
-	must.OK(t, a.node.HandOver(t.Context(), time.Minute))
+	must.OK(t, a.daemon.HandOver(t.Context(), time.Minute))
 	if _, err := a.client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "stopping") {
 		t.Errorf("on a host that is being shut down: %v", err)
 	}
@@ -194,14 +194,14 @@ func TestReloadRefuses(t *testing.T) {
 func TestReloadGoesBack(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	_, err := a.client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{})
 	must.OK(t, err)
 	a.plat.FailPaths("br1", syscall.ENODEV)
 	p.NetworkYAML = `network: {bridge: br1, tap: vm0, mac: "52:54:00:12:34:56"}`
 	change := api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"network"}, Reason: syscall.ENODEV.Error()}
 	p.expectReload("a", "", change)
-	if got := a.node.roster.Driver("g").Config().Network.Bridge; got != "br0" {
+	if got := a.daemon.roster.Driver("g").Config().Network.Bridge; got != "br0" {
 		t.Errorf("the bridge is %s", got)
 	}
 	a.plat.FailPaths("br1", nil)
@@ -219,7 +219,7 @@ func TestReloadNotify(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 	defer server.Close()
 	p := newProtectedPair(t)
-	a, before := p.nodes["a"], p.awaitProtection("g", 0)
+	a, before := p.hosts["a"], p.awaitProtection("g", 0)
 	change := api.ConfigChange{Kind: api.ConfigChanged, Keys: []string{"notify"}, Applied: true}
 	p.expectReload("a", fmt.Sprintf("notify: {webhook: {url: %q}}\n", server.URL), change)
 	if answer, err := a.client.TestNotify(t.Context()); err != nil || len(answer.Tried) != 1 || !answer.Tried[0].OK {
@@ -229,7 +229,7 @@ func TestReloadNotify(t *testing.T) {
 	if _, err := a.client.TestNotify(t.Context()); err == nil {
 		t.Error("a message was sent without a receiver")
 	}
-	st := a.node.Status()
+	st := a.daemon.Status()
 	for _, part := range st.Supervision {
 		if strings.HasPrefix(part.Part, "notify") {
 			t.Errorf("%s is still supervised", part.Part)
@@ -250,15 +250,15 @@ func TestReloadOnASpare(t *testing.T) {
 	p.start("a")
 	p.protected("a", "c")
 	before, guest := p.awaitState("a", "protected", "speaker"), p.QEMU("a")
-	p.Nodes = []string{"a", "b", "c"}
+	p.HostNames = []string{"a", "b", "c"}
 	if changes := p.reload("c", ""); len(changes) == 0 || changes[0].Kind != api.ConfigAdded || !changes[0].Applied {
 		t.Fatalf("%+v", changes)
 	}
 	p.await("a", "protection by the new entry", func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > before.Generation })
-	if tap := p.nodes["c"].node.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.QEMU("a") != guest {
+	if tap := p.hosts["c"].daemon.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.QEMU("a") != guest {
 		t.Errorf("the tap is %s, or the guest was started anew", tap)
 	}
-	if _, err := os.Stat(filepath.Join(p.nodes["c"].cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {
+	if _, err := os.Stat(filepath.Join(p.hosts["c"].cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {
 		t.Errorf("the other node's description: %v", err)
 	}
 }

@@ -26,9 +26,9 @@ func TestReports(t *testing.T) {
 	p.protected("a", "b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	c := p.nodes["a"].client
+	c := p.hosts["a"].client
 	v := compare.Divergence{ID: 1, Reason: compare.ReasonPayload, Epoch: 1, Key: frame.FlowKey{Kind: frame.KindTCP, GuestPort: 80, PeerPort: 40000, Proto: 6}}
-	data := p.nodes["a"].plat.DataPath()
+	data := p.hosts["a"].plat.DataPath()
 	data.Tell(proxy.Diverged{Divergence: v})
 	v.Final, v.Exact, v.Position = true, true, 7
 	v.PrimaryAround, v.SecondaryAround = []byte("count 17"), []byte("count 18")

@@ -67,7 +67,7 @@ func (p *testPair) storeCrash() {
 // plantSecrets makes the VM on host a send a cookie, and print a password.
 func (p *testPair) plantSecrets() {
 	p.T.Helper()
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	respond := func(s string) []byte { return []byte("HTTP/1.1 200 OK\r\nSet-Cookie: " + s + "=" + s + "\r\n\r\n") }
 	a.plat.DataPath().Tell(proxy.Diverged{
 		ID: 1, Reason: compare.ReasonPayload, Epoch: 1, Final: true, Exact: true, Request: "GET /reset/" + secretCookie,
@@ -147,7 +147,7 @@ func TestReaderFindsNoSecret(t *testing.T) {
 		"a": {"GET /v1/status", "GET /v1/pairs/{name}", "GET /v1/pairs/{name}/reports", "GET /v1/pairs/{name}/crashes/{id}/{file}"},
 		"b": {"GET /v1/pairs/{name}/reports/primary", "GET /v1/hosts/{host}/pairs/{name}/reports", "GET /v1/overview/{name}/details", "GET /v1/pairs/{name}/console"},
 	}
-	a, rights := s.nodes["a"], web.ListRights()
+	a, rights := s.hosts["a"], web.ListRights()
 	for _, pattern := range server.New(server.Options{Config: a.cfg}).Routes().Patterns {
 		method, path, hasMethod := strings.Cut(fill.Replace(pattern), " ")
 		if !hasMethod {
@@ -257,7 +257,7 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 	}
 	// Host a notes the end of its own two sessions, and of the two that host b has forwarded.
 	must.Come(t, "the end of the sessions in the audit log", func() bool {
-		entries := fetchJSON[[]api.AuditEntry](t, s.nodes["a"], "/v1/audit")
+		entries := fetchJSON[[]api.AuditEntry](t, s.hosts["a"], "/v1/audit")
 		return len(slices.DeleteFunc(entries, func(e api.AuditEntry) bool { return e.What != "console" || e.Outcome != "done" })) == 4
 	})
 }

@@ -25,7 +25,7 @@ func TestScreen(t *testing.T) {
 	p.await("a", "a guest", func(s api.PairStatus) bool { return s.Role == "speaker" && s.VM != nil })
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
-	if _, err := p.nodes["a"].client.Screen(ctx, "g"); err == nil || !strings.Contains(err.Error(), "set vm.screen to true on all hosts") {
+	if _, err := p.hosts["a"].client.Screen(ctx, "g"); err == nil || !strings.Contains(err.Error(), "set vm.screen to true on all hosts") {
 		t.Errorf("a guest without a screen: %v", err)
 	}
 	p.crash("a")
@@ -38,7 +38,7 @@ func TestScreen(t *testing.T) {
 	open := func(through string) io.ReadWriteCloser {
 		t.Helper()
 		for {
-			c, err := p.nodes[through].client.Screen(ctx, "g")
+			c, err := p.hosts[through].client.Screen(ctx, "g")
 			if err == nil {
 				return c
 			}
@@ -61,7 +61,7 @@ func TestScreen(t *testing.T) {
 		t.Helper()
 		client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
-			return d.DialContext(ctx, "unix", p.nodes[through].cfg.API.Socket)
+			return d.DialContext(ctx, "unix", p.hosts[through].cfg.API.Socket)
 		}}}
 		ws, _, err := websocket.Dial(ctx, "ws://localhost/v1/pairs/g/screen", &websocket.DialOptions{HTTPClient: client, HTTPHeader: http.Header{"Origin": {origin}}})
 		if err != nil {

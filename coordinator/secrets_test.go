@@ -43,7 +43,7 @@ func leaks(b []byte) (forms []string) {
 
 // waysOut asks for everything that the API gives to readers, and searches the log and the files of
 // a host. It returns where the VM's secrets were found.
-func waysOut(t *testing.T, p *testPair, n *testNode) map[string][]string {
+func waysOut(t *testing.T, p *testPair, n *testHost) map[string][]string {
 	t.Helper()
 	found := map[string][]string{}
 	note := func(where string, b []byte) {

@@ -18,31 +18,31 @@ import (
 )
 
 // set changes keys of a VM through a host's API. words are keys and values in turn.
-func (p *testPair) set(node, name string, words ...string) (*api.SiteAnswer, error) {
+func (p *testPair) set(host, name string, words ...string) (*api.SiteAnswer, error) {
 	q := api.SiteChange{Pair: name, Set: map[string]string{}}
 	for both := range slices.Chunk(words, 2) {
 		q.Set[both[0]] = both[1]
 	}
-	return p.nodes[node].client.ChangeSite(p.T.Context(), q)
+	return p.hosts[host].client.ChangeSite(p.T.Context(), q)
 }
 
 // mustSet is set for a change that every connected host applies.
-func (p *testPair) mustSet(node, name string, words ...string) {
+func (p *testPair) mustSet(host, name string, words ...string) {
 	p.T.Helper()
-	answer, err := p.set(node, name, words...)
+	answer, err := p.set(host, name, words...)
 	must.OK(p.T, err)
 	for _, h := range answer.Hosts {
 		if len(h.Open) > 0 {
-			p.T.Fatalf("set %v on %s: %+v", words, node, h)
+			p.T.Fatalf("set %v on %s: %+v", words, host, h)
 		}
 	}
 }
 
 // awaitValue waits until a host runs a VM with this value.
-func (p *testPair) awaitValue(node, name, key, want string) {
+func (p *testPair) awaitValue(host, name, key, want string) {
 	p.T.Helper()
-	p.awaitPair(node, name, key+"="+want, func(api.PairStatus) bool {
-		d := p.nodes[node].node.roster.Driver(name)
+	p.awaitPair(host, name, key+"="+want, func(api.PairStatus) bool {
+		d := p.hosts[host].daemon.roster.Driver(name)
 		return d != nil && d.Config().ListValues()[key] == want
 	})
 }
@@ -63,10 +63,10 @@ func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 		t.Errorf("after a change of the mode: %+v", live)
 	}
 	p.mustSet("a", "h", "memory", "128M")
-	for _, node := range []string{"a", "b"} {
-		st, _ := p.nodes[node].node.PairStatus("h")
+	for _, host := range []string{"a", "b"} {
+		st, _ := p.hosts[host].daemon.PairStatus("h")
 		if st.Generation != live.Generation || !slices.Equal(st.Pending, []string{"vm.memory=128M"}) {
-			t.Errorf("a pending setting on %s: %+v", node, st)
+			t.Errorf("a pending setting on %s: %+v", host, st)
 		}
 	}
 	_, err := b.client.Restart(t.Context(), "h")
@@ -84,8 +84,8 @@ func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 	must.OK(t, err)
 	_, err = b.client.ChangeSite(t.Context(), remove)
 	must.OK(t, err)
-	for name, n := range p.nodes {
-		if st := n.node.Status(); len(st.Pairs) != 1 || st.Pairs[0].Generation != g.Generation || len(st.Warnings) > 0 {
+	for name, n := range p.hosts {
+		if st := n.daemon.Status(); len(st.Pairs) != 1 || st.Pairs[0].Generation != g.Generation || len(st.Warnings) > 0 {
 			t.Errorf("node %s has %+v, and g had generation %d", name, st, g.Generation)
 		}
 	}
@@ -100,17 +100,17 @@ func TestChangesAtOnce(t *testing.T) {
 	p.start("b")
 	before, guest := p.awaitProtection("g", 0), p.QEMU("a")
 	var wg sync.WaitGroup
-	for node, rule := range map[string]string{"a": "{name: a, port: 1, header: Date}", "b": "{name: b, port: 2, header: Date}"} {
+	for host, rule := range map[string]string{"a": "{name: a, port: 1, header: Date}", "b": "{name: b, port: 2, header: Date}"} {
 		wg.Go(func() {
-			if _, err := p.nodes[node].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Append: map[string]string{"tolerances": rule}}); err != nil {
+			if _, err := p.hosts[host].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Append: map[string]string{"tolerances": rule}}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	wg.Wait()
-	for name, n := range p.nodes {
+	for name, n := range p.hosts {
 		p.awaitPair(name, "g", "both tolerances", func(api.PairStatus) bool {
-			d := n.node.roster.Driver("g")
+			d := n.daemon.roster.Driver("g")
 			return d != nil && len(d.Config().Tolerances) == 2
 		})
 	}
@@ -124,14 +124,14 @@ func TestChangesAtOnce(t *testing.T) {
 func TestHostCatchesUp(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	must.Come(t, "one description", func() bool { return p.nodes["a"].node.roster.Digest() == p.nodes["b"].node.roster.Digest() })
-	p.nodes["b"].stop(t)
+	must.Come(t, "one description", func() bool { return p.hosts["a"].daemon.roster.Digest() == p.hosts["b"].daemon.roster.Digest() })
+	p.hosts["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	answer, err := p.set("a", "g", "mode", "epoch")
 	if must.OK(t, err); answer.Hosts[1].Unreached == "" {
 		t.Errorf("the node that is off: %+v", answer.Hosts)
 	}
-	p.nodes["a"].stop(t)
+	p.hosts["a"].stop(t)
 	p.start("b")
 	p.awaitValue("b", "g", "mode", "epoch")
 }
@@ -149,7 +149,7 @@ func TestChangeNeedsTheWitness(t *testing.T) {
 	if _, err := p.set("a", "g", "mode", "lockstep"); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		t.Errorf("without the witness: %v", err)
 	}
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.start("b")
 	p.awaitValue("b", "g", "mode", "epoch")
 }
@@ -160,7 +160,7 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 	p := newProtectedPair(t)
 	for want, words := range map[string][]string{
 		"does not exist on this host": {"cdroms", filepath.Join(p.Dir, "iso", "none.iso")},
-		"not for VMs":                 {"cdroms", filepath.Join(p.nodes["a"].cfg.StateDir, "site")},
+		"not for VMs":                 {"cdroms", filepath.Join(p.hosts["a"].cfg.StateDir, "site")},
 		"more than the host has":      {"memory", "60T"},
 		"there is no bridge":          {"bridge", "none0"},
 	} {
@@ -168,7 +168,7 @@ func TestSlipIsRefusedByEitherHost(t *testing.T) {
 			t.Errorf("%v: %v, want %q", words, err, want)
 		}
 	}
-	if s := p.nodes["b"].node.roster.Site(t.Context()); len(s.Settings) > 0 {
+	if s := p.hosts["b"].daemon.roster.Site(t.Context()); len(s.Settings) > 0 {
 		t.Errorf("settings: %+v", s.Settings)
 	}
 }
@@ -181,8 +181,8 @@ func TestConflictIsNamed(t *testing.T) {
 	const key = "checkpoint.max_slowdown_percent"
 	p.mustSet("b", "g", key, "30")
 	p.expectReload("a", "    checkpoint: {max_slowdown_percent: 20}\n", api.ConfigChange{Pair: "g", Kind: api.ConfigConflict, Keys: []string{key}, Reason: "set it to 30 on host b"})
-	a := p.nodes["a"]
-	if st := a.node.Status(); len(st.Warnings) != 1 || a.node.roster.Driver("g").Config().ListValues()[key] != "30" {
+	a := p.hosts["a"]
+	if st := a.daemon.Status(); len(st.Warnings) != 1 || a.daemon.roster.Driver("g").Config().ListValues()[key] != "30" {
 		t.Errorf("with the conflict: %+v", st)
 	}
 	if _, saved, err := site.FormatFile(a.cfg.File); err == nil || len(saved) > 0 {
@@ -191,7 +191,7 @@ func TestConflictIsNamed(t *testing.T) {
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Unset: []string{key}})
 	must.OK(t, err)
 	p.awaitValue("b", "g", key, "20")
-	if w := a.node.Status().Warnings; len(w) > 0 {
+	if w := a.daemon.Status().Warnings; len(w) > 0 {
 		t.Errorf("afterwards: %+v", w)
 	}
 }
@@ -204,7 +204,7 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 	st := p.awaitProtection("g", 0)
 	p.mustSet("a", "g", "mode", "epoch", "tolerances", `{name: id, port: 80, pattern: "id=([0-9]{8})"}`)
 	p.mustSet("b", "", "webhook.url", "http://127.0.0.1:1/token", "header_file", "Authorization: sesame", "ignore", "ColodPeerLost")
-	for name, n := range p.nodes {
+	for name, n := range p.hosts {
 		text, saved, err := site.FormatFile(n.cfg.File)
 		if must.OK(t, err); !slices.Equal(saved, []string{"g", "notify"}) {
 			t.Errorf("saved on %s: %v", name, saved)
@@ -214,12 +214,12 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 			t.Errorf("reload on %s: %+v, %v\n%s", name, answer, err, text)
 		}
 	}
-	if s := p.nodes["a"].node.roster.Site(t.Context()); len(s.Settings)+len(s.Differences) > 0 || p.awaitProtection("g", 0).Generation != st.Generation {
+	if s := p.hosts["a"].daemon.roster.Site(t.Context()); len(s.Settings)+len(s.Differences) > 0 || p.awaitProtection("g", 0).Generation != st.Generation {
 		t.Errorf("afterwards: %+v", s)
 	}
-	for name, n := range p.nodes {
-		n.node.roster.Apply(0)
-		if got, err := os.ReadFile(n.node.roster.Applied().Notify.Webhook.HeaderFile); string(got) != "Authorization: sesame" {
+	for name, n := range p.hosts {
+		n.daemon.roster.Apply(0)
+		if got, err := os.ReadFile(n.daemon.roster.Applied().Notify.Webhook.HeaderFile); string(got) != "Authorization: sesame" {
 			t.Errorf("the saved secret on %s: %q, %v", name, got, err)
 		}
 	}
@@ -229,11 +229,11 @@ func TestSavedSettingsAreTheFiles(t *testing.T) {
 func TestReloadIsCheckedLikeSet(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	file := p.nodes["a"].cfg.File
+	file := p.hosts["a"].cfg.File
 	text, err := os.ReadFile(file)
 	must.OK(t, err)
 	must.OK(t, os.WriteFile(file, []byte(strings.Replace(string(text), "64M", "60T", 1)), 0o600))
-	if _, err := p.nodes["a"].client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "host b: vm.memory") {
+	if _, err := p.hosts["a"].client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "host b: vm.memory") {
 		t.Errorf("too much memory: %v", err)
 	}
 }
@@ -242,7 +242,7 @@ func TestReloadIsCheckedLikeSet(t *testing.T) {
 func TestPausedGuestIsNotDisturbed(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
+	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
 	if _, err := p.set("b", "g", "state.encryption", "plain"); err == nil || !strings.Contains(err.Error(), "colod resume g") {
 		t.Errorf("a change that needs a new secondary of a paused VM: %v", err)
@@ -275,15 +275,15 @@ func TestSpareGetsSettings(t *testing.T) {
 func TestImagesGoWithTheGuest(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	_, err := a.client.Do(t.Context(), "g", pair.OpDelete, api.OpRequest{})
 	must.OK(t, err)
-	image := func(node, name string) string { return filepath.Join(p.Dir, node, name) }
-	for _, node := range []string{"a", "b"} {
-		p.reload(node, `    disks: [{path: "{dir}/own.qcow2", size: 1M}, {path: "{dir}/shared.qcow2", size: 1M, kind: shared}]`+"\n")
-		must.OK(t, errors.Join(os.WriteFile(image(node, "own.qcow2"), nil, 0o600), os.WriteFile(image(node, "shared.qcow2"), nil, 0o600), os.Mkdir(image(node, "own.qcow2.snapshots"), 0o700)))
+	image := func(host, name string) string { return filepath.Join(p.Dir, host, name) }
+	for _, host := range []string{"a", "b"} {
+		p.reload(host, `    disks: [{path: "{dir}/own.qcow2", size: 1M}, {path: "{dir}/shared.qcow2", size: 1M, kind: shared}]`+"\n")
+		must.OK(t, errors.Join(os.WriteFile(image(host, "own.qcow2"), nil, 0o600), os.WriteFile(image(host, "shared.qcow2"), nil, 0o600), os.Mkdir(image(host, "own.qcow2.snapshots"), 0o700)))
 	}
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	answer, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Remove: true, Images: true})
 	if must.OK(t, err); !slices.Equal(answer.Hosts[0].Deleted, []string{image("a", "own.qcow2.snapshots"), image("a", "own.qcow2")}) {
 		t.Errorf("deleted: %+v", answer.Hosts)
@@ -302,7 +302,7 @@ func TestImagesGoWithTheGuest(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if left := slices.Concat(a.node.roster.PairNames(), b.node.roster.PairNames()); len(left) > 0 {
+	if left := slices.Concat(a.daemon.roster.PairNames(), b.daemon.roster.PairNames()); len(left) > 0 {
 		t.Errorf("pairs: %v", left)
 	}
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Keep: true})
@@ -316,7 +316,7 @@ func TestSaveWritesAllKeys(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	p.mustSet("a", "g", "start.order", "3", "keep_slow_secondary", "true")
-	file := p.nodes["a"].cfg.File
+	file := p.hosts["a"].cfg.File
 	text, _, err := site.FormatFile(file)
 	must.OK(t, err)
 	saved, err := config.Parse(file, text)
@@ -329,7 +329,7 @@ func TestSaveWritesAllKeys(t *testing.T) {
 func TestSaveLeavesOutBootFromCDForOneStart(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Once: true, Set: map[string]string{"vm.boot_cd": "true"}})
 	must.OK(t, err)
 	for _, op := range []pair.Op{pair.OpStop, pair.OpStart} {

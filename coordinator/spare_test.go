@@ -7,8 +7,8 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestDescribedByTheNode: a spare runs the VM as the primary's host describes it.
-func TestDescribedByTheNode(t *testing.T) {
+// TestDescribedByTheHost: a spare runs the VM as the primary's host describes it.
+func TestDescribedByTheHost(t *testing.T) {
 	t.Parallel()
 	need.Time(t)
 	p := newTestPair(t)
@@ -16,7 +16,7 @@ func TestDescribedByTheNode(t *testing.T) {
 	p.start("a")
 	p.start("c")
 	p.await("a", "protection by the spare", isProtectedBy("c"))
-	if got := p.nodes["c"].node.roster.Driver("g").Config().VM.Grace.D(); got != time.Second {
+	if got := p.hosts["c"].daemon.roster.Driver("g").Config().VM.Grace.D(); got != time.Second {
 		t.Errorf("the VM has %s to shut down on the spare", got)
 	}
 }

@@ -30,11 +30,11 @@ func newOrderedSite(t *testing.T, delay string) *testPair {
 // cutPower ends hosts with all their VMs.
 func (p *testPair) cutPower(names ...string) {
 	for _, name := range names {
-		p.nodes[name].crashed.Store(true)
-		p.nodes[name].cancel()
+		p.hosts[name].crashed.Store(true)
+		p.hosts[name].cancel()
 	}
 	for _, name := range names {
-		n := p.nodes[name]
+		n := p.hosts[name]
 		n.stop(p.T)
 		for _, vm := range []string{"g", "h"} {
 			if v := p.Hosts.QEMU(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
@@ -47,8 +47,8 @@ func (p *testPair) cutPower(names ...string) {
 func (p *testPair) awaitRunning(name string) time.Time {
 	p.T.Helper()
 	must.Come(p.T, "the start of "+name, func() bool {
-		for _, n := range p.nodes {
-			if st, _ := n.node.PairStatus(name); st.Role == "speaker" && st.VM != nil {
+		for _, n := range p.hosts {
+			if st, _ := n.daemon.PairStatus(name); st.Role == "speaker" && st.VM != nil {
 				return true
 			}
 		}
@@ -61,8 +61,8 @@ func (p *testPair) awaitRunning(name string) time.Time {
 func (p *testPair) awaitWaiting() (host string) {
 	p.T.Helper()
 	must.Come(p.T, "the wait of g", func() bool {
-		for name, n := range p.nodes {
-			if st, _ := n.node.PairStatus("g"); strings.Contains(st.Reason, "it starts after h") {
+		for name, n := range p.hosts {
+			if st, _ := n.daemon.PairStatus("g"); strings.Contains(st.Reason, "it starts after h") {
 				host = name
 			}
 		}
@@ -75,7 +75,7 @@ func TestStartOrderAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	p := newOrderedSite(t, "2s")
 	// the order holds across hosts
-	_, err := p.nodes["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{})
+	_, err := p.hosts["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{})
 	must.OK(t, err)
 	p.awaitProtection("h", 3)
 	p.cutPower("a", "b")

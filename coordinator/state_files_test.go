@@ -33,8 +33,8 @@ var damages = map[string]func(path string, old []byte) error{
 	},
 }
 
-func (p *testPair) statePath(node, name string) string {
-	return filepath.Join(p.Dir, node, "state", name)
+func (p *testPair) statePath(host, name string) string {
+	return filepath.Join(p.Dir, host, "state", name)
 }
 
 // newLoneVM returns a site whose hosts are both off. Host a has run the VM alone, with twice the
@@ -61,11 +61,11 @@ func newLoneVM(t *testing.T, files ...string) (p *testPair, old map[string][]byt
 }
 
 // awaitStart waits until the VM runs on a host, and checks with how much memory it has started.
-func (p *testPair) awaitStart(node string, memory uint64) {
+func (p *testPair) awaitStart(host string, memory uint64) {
 	p.T.Helper()
-	st := p.await(node, "the VM's start", func(s api.PairStatus) bool { return s.VM != nil && s.Role == "speaker" && s.State != "promoting" })
+	st := p.await(host, "the VM's start", func(s api.PairStatus) bool { return s.VM != nil && s.Role == "speaker" && s.State != "promoting" })
 	if st.VM.Memory != memory {
-		p.T.Fatalf("the VM has started with %d MiB, and not with %d\n%s", st.VM.Memory>>20, memory>>20, p.nodes[node].log)
+		p.T.Fatalf("the VM has started with %d MiB, and not with %d\n%s", st.VM.Memory>>20, memory>>20, p.hosts[host].log)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestPersonStartsVMWithoutItsSettings(t *testing.T) {
 	t.Parallel()
 	p, _ := newLoneVM(t)
 	p.loseSettings()
-	_, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{Force: true})
+	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{Force: true})
 	must.OK(t, err)
 	p.awaitStart("a", 64<<20)
 }
@@ -173,7 +173,7 @@ func TestRunningVMIsAdoptedWithItsSettings(t *testing.T) {
 	must.OK(t, os.WriteFile(p.statePath("a", "site"), nil, 0o600))
 	a = p.start("a")
 	p.awaitState("a", "solo", "speaker")
-	if got := a.node.roster.Driver("g").Config().VM.Memory.String(); got != "128M" || p.QEMU("a") != qemu || strings.Contains(a.log.String(), "the configuration has changed") {
+	if got := a.daemon.roster.Driver("g").Config().VM.Memory.String(); got != "128M" || p.QEMU("a") != qemu || strings.Contains(a.log.String(), "the configuration has changed") {
 		t.Errorf("the VM was adopted with %s, or by a second driver:\n%s", got, a.log)
 	}
 }
@@ -191,7 +191,7 @@ func TestSpareKeepsItsVM(t *testing.T) {
 	p.crash("a")
 	for _, how := range []string{"missing", "cut off"} {
 		p.awaitState("c", "solo", "speaker")
-		p.nodes["c"].stop(t)
+		p.hosts["c"].stop(t)
 		must.OK(t, damages[how](p.statePath("c", "guests/g"), nil))
 		p.start("c")
 	}

@@ -32,7 +32,7 @@ func TestStopKeepsConnections(t *testing.T) {
 			p.awaitState("a", "solo", "speaker")
 			n.plat.DataPath().Count(func(s *proxy.Stats) { s.Rewritten = c.rewritten })
 			if c.asked {
-				n.node.Stop(false)
+				n.daemon.Stop(false)
 				if err := <-n.done; err != nil {
 					t.Error(err)
 				}
@@ -52,14 +52,14 @@ func TestStopKeepsConnections(t *testing.T) {
 func TestStopWithGuests(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.Nodes = []string{"a", "b", "c"}
-	for _, n := range p.Nodes {
+	p.HostNames = []string{"a", "b", "c"}
+	for _, n := range p.HostNames {
 		p.start(n)
 	}
 	stop := func(name string) {
 		t.Helper()
-		n := p.nodes[name]
-		n.node.Stop(true)
+		n := p.hosts[name]
+		n.daemon.Stop(true)
 		if err := <-n.done; err != nil {
 			t.Error(err)
 		}
@@ -170,7 +170,7 @@ func TestSecondaryStopsWithoutWitness(t *testing.T) {
 	if st := p.awaitState("a", "solo", "speaker"); st.Standby != "b" {
 		t.Errorf("the record was written without the arbiter: %+v", st)
 	}
-	if role := p.nodes["a"].role(); role != "solo" {
+	if role := p.hosts["a"].role(); role != "solo" {
 		t.Errorf("data path of a is %s", role)
 	}
 	p.start("b")

@@ -25,7 +25,7 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 	q.Name, q.Network.Tap = "h", "vm1"
 	stuck, goOn := a.stick("h")
 	defer goOn()
-	must.OK(t, a.node.roster.Add(&q))
+	must.OK(t, a.daemon.roster.Add(&q))
 	<-stuck
 	get := func(path string) string {
 		t.Helper()
@@ -66,7 +66,7 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 		t.Errorf("the cluster lacks a pair: %s", s)
 	}
 	maintained := func(pair string) *api.MaintenanceInfo {
-		st, _ := a.node.PairStatus(pair)
+		st, _ := a.daemon.PairStatus(pair)
 		return st.Maintenance
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -16,7 +16,7 @@ func TestSupervision(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	n := p.start("a")
-	a := n.node
+	a := n.daemon
 	p.start("b")
 	p.protected("a", "b")
 	part := func(name string) (p api.SupervisedPart) {
@@ -58,7 +58,7 @@ func TestSupervision(t *testing.T) {
 	}
 	goOn()
 	until("the loop is back", func() bool { return len(a.sup.Vital(0)) == 0 && part(loop).State == "ok" })
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	until("the other node is missed", func() bool { return part("node/b").State == "failed" })
 }
 

@@ -77,14 +77,14 @@ func TestEventsAreKept(t *testing.T) {
 		t.Helper()
 		q.NoFollow = true
 		var got []api.Event
-		must.OK(t, p.nodes["a"].client.Select(ctx, q, func(e api.Event) error { got = append(got, e); return nil }))
+		must.OK(t, p.hosts["a"].client.Select(ctx, q, func(e api.Event) error { got = append(got, e); return nil }))
 		return got
 	}
 	before := read(api.EventQuery{})
 	if len(before) < 3 {
 		t.Fatalf("events: %+v", before)
 	}
-	p.nodes["a"].stop(t)
+	p.hosts["a"].stop(t)
 	restarted := time.Now()
 	p.start("a")
 	p.await("a", "protected again", func(s api.PairStatus) bool { return s.State == "protected" })
@@ -108,7 +108,7 @@ func TestEventsAreKept(t *testing.T) {
 		t.Errorf("events of another pair: %+v", other)
 	}
 	enough := errors.New("enough")
-	if err := p.nodes["a"].client.Select(ctx, api.EventQuery{All: true, Routine: true}, func(e api.Event) error {
+	if err := p.hosts["a"].client.Select(ctx, api.EventQuery{All: true, Routine: true}, func(e api.Event) error {
 		if e.ID <= all[len(all)-1].ID {
 			return nil
 		}
@@ -125,7 +125,7 @@ func TestSeriesOverTheAPI(t *testing.T) {
 	defer cancel()
 	var last uint64
 	for last < 2 {
-		a, err := p.nodes["a"].client.Series(ctx, "g", last)
+		a, err := p.hosts["a"].client.Series(ctx, "g", last)
 		must.OK(t, err)
 		for _, pt := range a.Points {
 			if pt.ID != last+1 {
@@ -135,7 +135,7 @@ func TestSeriesOverTheAPI(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if _, err := p.nodes["a"].client.Series(ctx, "nobody", 0); err == nil || !strings.Contains(err.Error(), `no VM "nobody"`) {
+	if _, err := p.hosts["a"].client.Series(ctx, "nobody", 0); err == nil || !strings.Contains(err.Error(), `no VM "nobody"`) {
 		t.Errorf("another pair: %v", err)
 	}
 }

@@ -26,13 +26,13 @@ func hangUpSelf(t *testing.T) {
 	must.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
 }
 
-// TestThreeNodes: two of three hosts run the VM, and the third replaces whichever is lost.
-func TestThreeNodes(t *testing.T) {
+// TestThreeHosts: two of three hosts run the VM, and the third replaces whichever is lost.
+func TestThreeHosts(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true
-	p.Nodes = []string{"a", "b", "c"}
-	for _, n := range p.Nodes {
+	p.HostNames = []string{"a", "b", "c"}
+	for _, n := range p.HostNames {
 		p.start(n)
 	}
 	st := p.await("a", "protection", func(s api.PairStatus) bool { return s.State == "protected" })
@@ -43,7 +43,7 @@ func TestThreeNodes(t *testing.T) {
 	third := map[string]string{"b": "c", "c": "b"}[second]
 	p.awaitState(third, "standby", "none")
 	guest := p.QEMU("a")
-	p.nodes[second].stop(t)
+	p.hosts[second].stop(t)
 	p.await("a", "protection by the third node", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == third })
 	p.awaitState(third, "protected", "secondary")
 	if p.QEMU("a") != guest {
@@ -59,26 +59,26 @@ func TestThreeNodes(t *testing.T) {
 	}
 	p.start("a")
 	p.awaitState("a", "standby", "none")
-	cl, err := p.nodes["a"].client.Cluster(t.Context())
+	cl, err := p.hosts["a"].client.Cluster(t.Context())
 	must.OK(t, err)
 	if cl.Source != "links" || len(cl.Nodes) != 3 || len(cl.Pairs) != 1 || cl.Pairs[0].Record.Primary != third {
 		t.Errorf("cluster: %+v", cl)
 	}
 }
 
-// TestReadyNodeNamesThePrimary: a host without a copy says where the VM runs, also after that has
+// TestReadyHostNamesThePrimary: a host without a copy says where the VM runs, also after that has
 // changed.
-func TestReadyNodeNamesThePrimary(t *testing.T) {
+func TestReadyHostNamesThePrimary(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.Nodes = []string{"a", "b", "c"}
+	p.HostNames = []string{"a", "b", "c"}
 	a := p.start("a")
 	p.start("b")
 	p.protected("a", "b")
 	p.start("c")
-	runsOn := func(node string) {
+	runsOn := func(host string) {
 		t.Helper()
-		p.await("c", "the primary's name", func(s api.PairStatus) bool { return s.State == "standby" && s.Reason == "the VM runs on host "+node })
+		p.await("c", "the primary's name", func(s api.PairStatus) bool { return s.State == "standby" && s.Reason == "the VM runs on host "+host })
 	}
 	runsOn("a")
 	for _, ask := range []struct {
@@ -119,7 +119,7 @@ func TestSpare(t *testing.T) {
 	p.start("b")
 	p.await("c", "protection by b", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == "b" })
 	p.awaitState("b", "protected", "secondary")
-	cl, err := p.nodes["b"].client.Cluster(t.Context())
+	cl, err := p.hosts["b"].client.Cluster(t.Context())
 	must.OK(t, err)
 	if cl.Source != "registry" || len(cl.Nodes) != 3 || len(cl.Pairs) != 1 || cl.Pairs[0].Record.Primary != "c" {
 		t.Errorf("cluster: %+v", cl)
@@ -130,10 +130,10 @@ func TestSpare(t *testing.T) {
 		}
 	}
 	// A host that is gone for good is forgotten, but a running host is not.
-	if _, err := p.nodes["b"].client.ForgetNode(t.Context(), "c"); err == nil || !strings.Contains(err.Error(), "stop colod there first") {
+	if _, err := p.hosts["b"].client.ForgetNode(t.Context(), "c"); err == nil || !strings.Contains(err.Error(), "stop colod there first") {
 		t.Errorf("forget a running node: %v", err)
 	}
-	cl, err = p.nodes["b"].client.ForgetNode(t.Context(), "a")
+	cl, err = p.hosts["b"].client.ForgetNode(t.Context(), "a")
 	if err != nil || len(cl.Nodes) != 2 {
 		t.Errorf("forget: %+v, %v", cl, err)
 	}
@@ -159,12 +159,12 @@ func TestNoPart(t *testing.T) {
 	p.start("b")
 	p.protected("a", "b")
 	p.start("c")
-	must.Come(t, "a connection with the spare node", func() bool { return a.node.peers.Connected("c") })
+	must.Come(t, "a connection with the spare node", func() bool { return a.daemon.peers.Connected("c") })
 	ask := func(from, path string) int {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://colod"+path, strings.NewReader("{}"))
 		must.OK(t, err)
-		resp, err := p.nodes[from].node.peers.API("a").RoundTrip(r)
+		resp, err := p.hosts[from].daemon.peers.API("a").RoundTrip(r)
 		must.OK(t, err)
 		resp.Body.Close()
 		return resp.StatusCode
@@ -205,25 +205,25 @@ func TestNoRoom(t *testing.T) {
 func TestMaintenance(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	if _, err := p.nodes["b"].client.Maintenance(t.Context(), true, "new switch"); err != nil {
+	if _, err := p.hosts["b"].client.Maintenance(t.Context(), true, "new switch"); err != nil {
 		t.Fatal(err)
 	}
 	held := func(s api.PairStatus) bool { return s.Maintenance != nil && s.Maintenance.Why == "new switch" }
 	p.await("a", "maintenance", held)
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	p.start("b")
 	p.await("b", "maintenance after a restart", held)
 	p.awaitState("b", "standby", "none")
 	time.Sleep(100 * time.Millisecond)
 	p.awaitState("a", "solo", "speaker") // not protected by itself
-	if _, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{}); err != nil {
+	if _, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	p.protected("a", "b")
 	p.await("b", "the end of the maintenance", func(s api.PairStatus) bool { return s.Maintenance == nil })
 
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	file := filepath.Join(p.Dir, "b", "state", "pairs", "g", "maintenance")
 	must.OK(t, os.WriteFile(file, []byte("colod-maintenance-1\n{\"on\":fal"), 0o600))
 	b := p.start("b") // until a tells it that the maintenance is over
@@ -244,21 +244,21 @@ func TestForce(t *testing.T) {
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
-	if _, err := p.nodes["b"].client.Do(t.Context(), "g", pair.OpForce, api.OpRequest{}); err == nil {
+	if _, err := p.hosts["b"].client.Do(t.Context(), "g", pair.OpForce, api.OpRequest{}); err == nil {
 		t.Error("a protected pair is forced")
 	}
 	arb.away.Store(true)
 	p.crash("a")
 	p.awaitState("b", "claiming", "secondary")
 	must.Come(t, "force", func() bool {
-		_, err := p.nodes["b"].client.Do(t.Context(), "g", pair.OpForce, api.OpRequest{})
+		_, err := p.hosts["b"].client.Do(t.Context(), "g", pair.OpForce, api.OpRequest{})
 		return err == nil
 	})
 	p.awaitState("b", "solo", "speaker")
-	if role := p.nodes["b"].role(); role != "solo" {
+	if role := p.hosts["b"].role(); role != "solo" {
 		t.Errorf("data path of b is %s", role)
 	}
-	all, err := p.nodes["b"].client.Audit(t.Context(), 100, "g")
+	all, err := p.hosts["b"].client.Audit(t.Context(), 100, "g")
 	if err != nil || len(all) < 3 {
 		t.Fatalf("audit: %+v, %v", all, err)
 	}
@@ -289,15 +289,15 @@ func TestFencing(t *testing.T) {
 	p.await("b", "the wait for fencing", func(s api.PairStatus) bool { return s.State == "claiming" })
 	must.Come(t, "the command", func() bool { _, err := os.Stat(ran); return err == nil })
 	must.Come(t, "the failure in the audit log", func() bool {
-		all, err := p.nodes["b"].client.Audit(t.Context(), 10, "g")
+		all, err := p.hosts["b"].client.Audit(t.Context(), 10, "g")
 		return err == nil && len(all) > 0 && all[0].What == "fence" && all[0].Outcome == "failed" && strings.Contains(all[0].Error, "no answer from a")
 	})
-	if role := p.nodes["b"].role(); role != "secondary" {
+	if role := p.hosts["b"].role(); role != "secondary" {
 		t.Errorf("data path of b is %s before the fencing has worked", role)
 	}
 	kept, err := os.ReadFile(filepath.Join(p.Dir, "b", "state", "audit.log"))
 	must.OK(t, err)
-	for what, text := range map[string]string{"the log": p.nodes["b"].log.String(), "the audit log": string(kept), "the notes for systemd": p.nodes["b"].notes.String()} {
+	for what, text := range map[string]string{"the log": p.hosts["b"].log.String(), "the audit log": string(kept), "the notes for systemd": p.hosts["b"].notes.String()} {
 		if strings.Contains(text, "hunter2") {
 			t.Errorf("%s has the password of the fencing command", what)
 		}
@@ -315,13 +315,13 @@ func TestPlannedOperations(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	guest := p.QEMU("a")
-	do := func(node string, op pair.Op, req api.OpRequest) *api.PairStatus {
+	do := func(host string, op pair.Op, req api.OpRequest) *api.PairStatus {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		st, err := p.nodes[node].client.Do(ctx, "g", op, req)
+		st, err := p.hosts[host].client.Do(ctx, "g", op, req)
 		if err != nil {
-			t.Fatalf("%s at %s: %v\nlog of a:\n%s", op, node, err, p.nodes["a"].log)
+			t.Fatalf("%s at %s: %v\nlog of a:\n%s", op, host, err, p.hosts["a"].log)
 		}
 		return st
 	}
@@ -342,7 +342,7 @@ func TestPlannedOperations(t *testing.T) {
 		{Target: "b", Grace: "soon"}:                  "is not a duration",
 		{Target: "b", Why: strings.Repeat("x", 1000)}: "at most 500",
 	} {
-		if _, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpMigrate, req); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpMigrate, req); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", req, err)
 		}
 	}
@@ -350,10 +350,10 @@ func TestPlannedOperations(t *testing.T) {
 	p.awaitState("a", "stopped", "none")
 	p.awaitState("b", "stopped", "none")
 	must.Come(t, "the removal of the VM's directory", func() bool {
-		_, err := os.Stat(platform.VMDir(p.nodes["a"].cfg.RunDir, "g"))
+		_, err := os.Stat(platform.VMDir(p.hosts["a"].cfg.RunDir, "g"))
 		return os.IsNotExist(err)
 	})
-	if _, err := p.nodes["a"].client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{}); err == nil || !strings.Contains(err.Error(), "create") {
+	if _, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{}); err == nil || !strings.Contains(err.Error(), "create") {
 		t.Errorf("start of a deleted guest: %v", err)
 	}
 	do("a", pair.OpStart, api.OpRequest{On: true})
@@ -367,8 +367,8 @@ func TestSwitchover(t *testing.T) {
 	copied := p.QEMU("b")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if _, err := p.nodes["a"].client.Do(ctx, "g", pair.OpSwitchover, api.OpRequest{}); err != nil {
-		t.Fatalf("switchover: %v\n%s\n%s", err, p.nodes["a"].log, p.nodes["b"].log)
+	if _, err := p.hosts["a"].client.Do(ctx, "g", pair.OpSwitchover, api.OpRequest{}); err != nil {
+		t.Fatalf("switchover: %v\n%s\n%s", err, p.hosts["a"].log, p.hosts["b"].log)
 	}
 	p.protected("b", "a")
 	if p.QEMU("b") != copied {
@@ -395,7 +395,7 @@ func TestCertificatesRenewed(t *testing.T) {
 	if st := p.await("a", "status", func(api.PairStatus) bool { return true }); st.Generation != 2 {
 		t.Errorf("generation %d: the renewal broke something", st.Generation)
 	}
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	p.start("b") // over connections with the new certificate
 	p.protected("a", "b")
@@ -418,12 +418,12 @@ func TestFacts(t *testing.T) {
 func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	stuck, goOn := p.nodes["a"].stick("g")
+	stuck, goOn := p.hosts["a"].stick("g")
 	defer goOn()
 	p.QEMU("b").Die("signal: killed")
 	<-stuck
 	told := make(chan struct{})
-	go func() { p.nodes["a"].node.HandleUp("b"); close(told) }()
+	go func() { p.hosts["a"].daemon.HandleUp("b"); close(told) }()
 	select {
 	case <-told:
 	case <-time.After(patience):

@@ -27,7 +27,7 @@ type story struct {
 }
 
 func (s *story) list(host string) (list timeline.List) {
-	resp, err := s.nodes[host].client.Open(s.T.Context(), http.MethodGet, timeline.Route, nil)
+	resp, err := s.hosts[host].client.Open(s.T.Context(), http.MethodGet, timeline.Route, nil)
 	if err == nil { // else the host is still starting
 		defer resp.Body.Close()
 		must.OK(s.T, json.NewDecoder(resp.Body).Decode(&list))
@@ -63,14 +63,14 @@ func (s *story) awaitHeartbeat(host, from string) {
 	began := time.Now()
 	must.Come(s.T, "a heartbeat of "+from, func() bool {
 		waited := time.Since(began)
-		heard := s.nodes[host].node.peers.Paths(from)[0].LastHeard
+		heard := s.hosts[host].daemon.peers.Paths(from)[0].LastHeard
 		return heard >= 0 && heard < waited
 	})
 }
 
 func (s *story) ask(host string, op pair.Op) {
 	s.T.Helper()
-	_, err := s.nodes[host].client.Ask(s.T.Context(), "g", op, -1)
+	_, err := s.hosts[host].client.Ask(s.T.Context(), "g", op, -1)
 	must.OK(s.T, err)
 }
 
@@ -89,14 +89,14 @@ func TestTimelineOfOperations(t *testing.T) {
 	s.expect("ab", "g was paused.", "g was resumed.")
 	s.ask("a", pair.OpReboot)
 	s.expect("ab", "g was reset on request.")
-	_, err := s.nodes["b"].client.Restart(t.Context(), "g")
+	_, err := s.hosts["b"].client.Restart(t.Context(), "g")
 	must.OK(t, err)
 	s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by host b.")
 	s.protected("a", "b")
 	s.QEMU("a").PowerOff()
 	s.expect("ab", "g was shut down by its own operating system.")
 	s.awaitState("b", "stopped", "none")
-	_, err = s.nodes["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Set: map[string]string{"vm.grace": "41s"}})
+	_, err = s.hosts["a"].client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Set: map[string]string{"vm.grace": "41s"}})
 	must.OK(t, err)
 	s.expect("ab", "The settings of g were changed: vm.grace=41s.")
 	if got := s.list("a").LastTakeover; got != nil {
@@ -113,12 +113,12 @@ func TestTimelineOfARestartWhoseSecondaryEndsFirst(t *testing.T) {
 			s := &story{testPair: r.testPair}
 			s.expect("ab", "g started on host a.", "g is protected by host b.")
 			r.holdAfter(pressed, func() { restart(r) })
-			r.nodes["b"].plat.FailLaunches(errors.New("not before the restart"))
+			r.hosts["b"].plat.FailLaunches(errors.New("not before the restart"))
 			r.QEMU("b").PowerOff()
 			r.await("a", "the end of the secondary", func(s api.PairStatus) bool { return s.State == "solo" })
 			r.release()
 			must.OK(t, <-r.done)
-			r.nodes["b"].plat.FailLaunches(nil)
+			r.hosts["b"].plat.FailLaunches(nil)
 			s.expect("ab", "g was restarted on request. It was down for N s.", "g is protected by host b.")
 		})
 	}
@@ -150,15 +150,15 @@ func TestTimelineOfFaults(t *testing.T) {
 	}
 
 	// A host that has lost its list gets all of it, and keeps it without the other host.
-	s.nodes["b"].stop(t)
+	s.hosts["b"].stop(t)
 	s.expect("a", "colod was stopped on host b on request.", "g runs unprotected, because colod was stopped on host b.")
-	must.OK(t, os.RemoveAll(filepath.Join(s.nodes["b"].cfg.StateDir, "events")))
+	must.OK(t, os.RemoveAll(filepath.Join(s.hosts["b"].cfg.StateDir, "events")))
 	s.start("b")
 	s.expect("ab", "Host b is back. It was away for N s.", "g is protected by host b.")
 	s.protected("a", "b")
-	s.nodes["a"].stop(t)
+	s.hosts["a"].stop(t)
 	s.expect("b", "colod was stopped on host a on request.", "g runs unprotected, because colod was stopped on host a.")
-	s.nodes["b"].stop(t)
+	s.hosts["b"].stop(t)
 	s.start("b")
 	s.expect("b", "colod was stopped on host b on request.", "Host b is back. It was away for N s.")
 }
@@ -180,7 +180,7 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 	s.QEMU("a").Halt("internal-error")
 	s.expect("ab", "g moved to host b, because its copy on host a stopped responding. Connections stayed open.", "g is protected by host a.")
 	s.protected("b", "a")
-	must.OK(t, s.nodes["b"].node.HandOver(t.Context(), patience))
+	must.OK(t, s.hosts["b"].daemon.HandOver(t.Context(), patience))
 	s.expect("ab", "g moved to host a, because host b was being shut down. Clients waited N s. Connections stayed open.")
 	s.ask("a", pair.OpDelete)
 	s.expect("ab", "g was deleted.")
@@ -188,7 +188,7 @@ func TestTimelineOfOtherCauses(t *testing.T) {
 
 // countFaults returns colod_pair_faults_total of a host.
 func (p *testPair) countFaults(host string) string {
-	resp, err := p.nodes[host].client.Open(p.T.Context(), http.MethodGet, "/metrics", nil)
+	resp, err := p.hosts[host].client.Open(p.T.Context(), http.MethodGet, "/metrics", nil)
 	must.OK(p.T, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
@@ -202,7 +202,7 @@ func TestCrashAfterAFailedShutdownIsAFault(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, unprotectedVM)
 	r.first.Lock()
-	if _, err := r.nodes["a"].client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{}); err == nil {
+	if _, err := r.hosts["a"].client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{}); err == nil {
 		t.Fatal("the shutdown has succeeded")
 	}
 	r.first.Die("signal: killed")
@@ -236,10 +236,10 @@ func TestTimelineOfASiteThatIsShutDown(t *testing.T) {
 			t.Parallel()
 			r := newRestarting(t, protectedVM)
 			r.away.Store(isWitnessFirst)
-			must.OK(t, r.nodes["b"].node.HandOver(t.Context(), patience))
-			r.nodes["b"].stop(t)
-			must.OK(t, r.nodes["a"].node.HandOver(t.Context(), patience))
-			r.nodes["a"].stop(t)
+			must.OK(t, r.hosts["b"].daemon.HandOver(t.Context(), patience))
+			r.hosts["b"].stop(t)
+			must.OK(t, r.hosts["a"].daemon.HandOver(t.Context(), patience))
+			r.hosts["a"].stop(t)
 			r.away.Store(false)
 			r.boot("a")
 			r.boot("b")

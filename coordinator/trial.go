@@ -24,7 +24,7 @@ import (
 // to show that they can protect a VM.
 
 // newTrial gives package trial what it needs of this host.
-func (d *Daemon) newTrial() *trial.Node {
+func (d *Daemon) newTrial() *trial.Trials {
 	return trial.New(trial.Options{
 		Config: d.cfg, Version: d.opt.Version, Log: d.log, Identity: d.id, Witness: d.arb,
 		Pairs: func() []config.Pair { return d.roster.Applied().Pairs },
@@ -42,14 +42,14 @@ func (d *Daemon) newTrial() *trial.Node {
 			return conn, name, err
 		},
 		Open: d.roster.Add, Discard: d.roster.Discard, Here: d.trialHere,
-		Meet: func(pair, node string) {
+		Meet: func(pair, host string) {
 			if drv := d.roster.Driver(pair); drv != nil {
-				drv.Peers.Tell(node)
+				drv.Peers.Tell(host)
 			}
 		},
-		Lose: func(name, node string) {
+		Lose: func(name, host string) {
 			if drv := d.roster.Driver(name); drv != nil {
-				drv.Peers.Down(node, "the trial has silenced it")
+				drv.Peers.Down(host, "the trial has silenced it")
 			}
 		},
 		Ask: func(ctx context.Context, name string, op pair.Op) error {

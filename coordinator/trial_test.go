@@ -18,17 +18,17 @@ import (
 )
 
 // begin begins a trial on a host. The files of the trial's VM hold only a few words.
-func (p *testPair) begin(node string, req api.TrialRequest) (*api.Trial, error) {
+func (p *testPair) begin(host string, req api.TrialRequest) (*api.Trial, error) {
 	req.Kernel, req.Initrd = 6, 6
-	return p.nodes[node].client.BeginTrial(context.Background(), req, strings.NewReader("kernel"), strings.NewReader("initrd"))
+	return p.hosts[host].client.BeginTrial(context.Background(), req, strings.NewReader("kernel"), strings.NewReader("initrd"))
 }
 
 // trialIs waits until the trial's VM has a state and a role on a host.
-func (p *testPair) trialIs(node, state, role string) {
+func (p *testPair) trialIs(host, state, role string) {
 	p.T.Helper()
 	var last api.PairStatus
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		st, err := p.nodes[node].client.Status(context.Background())
+		st, err := p.hosts[host].client.Status(context.Background())
 		if err != nil {
 			continue
 		}
@@ -40,14 +40,14 @@ func (p *testPair) trialIs(node, state, role string) {
 			}
 		}
 	}
-	p.T.Fatalf("the trial's guest is not %s as %s on %s, but %+v\n%s", state, role, node, last, p.nodes[node].log)
+	p.T.Fatalf("the trial's guest is not %s as %s on %s, but %+v\n%s", state, role, host, last, p.hosts[host].log)
 }
 
 // noTrial fails if anything is left of a trial.
 func (p *testPair) noTrial() {
 	p.T.Helper()
-	for name, n := range p.nodes {
-		if got := n.node.roster.PairNames(); !slices.Equal(got, []string{"g"}) {
+	for name, n := range p.hosts {
+		if got := n.daemon.roster.PairNames(); !slices.Equal(got, []string{"g"}) {
 			p.T.Errorf("node %s has the pairs %q", name, got)
 		}
 		_ = filepath.WalkDir(filepath.Join(p.Dir, name), func(path string, _ fs.DirEntry, err error) error {
@@ -85,17 +85,17 @@ func TestTrial(t *testing.T) {
 	for _, to := range []struct{ active, other string }{{"a", "b"}, {"b", "a"}, {"a", "b"}} {
 		p.trialIs(to.active, "protected", "speaker")
 		p.trialIs(to.other, "protected", "secondary")
-		must.OK(t, p.nodes["a"].client.KillTrial(context.Background()))
+		must.OK(t, p.hosts["a"].client.KillTrial(context.Background()))
 	}
 	p.trialIs("b", "protected", "speaker")
-	must.OK(t, p.nodes["a"].client.EndTrial(context.Background()))
+	must.OK(t, p.hosts["a"].client.EndTrial(context.Background()))
 	p.noTrial()
 	p.protected("a", "b")
 	after := p.await("a", "a status", func(api.PairStatus) bool { return true })
 	if after.Generation != before.Generation || p.QEMU("a") != own || !own.Lives() {
 		t.Errorf("the other pair has changed: %+v, before %+v", after, before)
 	}
-	if err := p.nodes["b"].client.EndTrial(context.Background()); err != nil {
+	if err := p.hosts["b"].client.EndTrial(context.Background()); err != nil {
 		t.Errorf("the end of no trial: %v", err)
 	}
 }
@@ -116,9 +116,9 @@ func TestTrialFirst(t *testing.T) {
 	}
 	p.trialIs("a", "protected", "speaker")
 	p.trialIs("b", "protected", "secondary")
-	must.OK(t, p.nodes["a"].client.KillTrial(context.Background()))
+	must.OK(t, p.hosts["a"].client.KillTrial(context.Background()))
 	p.trialIs("b", "protected", "speaker")
-	must.OK(t, p.nodes["a"].client.EndTrial(context.Background()))
+	must.OK(t, p.hosts["a"].client.EndTrial(context.Background()))
 }
 
 // TestTrialIsLeft: a trial lives through the restart of a colod, and is removed when nobody asks
@@ -130,16 +130,16 @@ func TestTrialIsLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.trialIs("b", "protected", "secondary")
-	p.nodes["a"].stop(t)
+	p.hosts["a"].stop(t)
 	p.trialIs("b", "standby", "none") // the VM keeps running without its colod
 	p.start("a")
 	p.trialIs("a", "protected", "speaker")
-	for _, n := range p.nodes {
-		must.OK(t, n.node.trial.Expire(time.Now()))
+	for _, n := range p.hosts {
+		must.OK(t, n.daemon.trial.Expire(time.Now()))
 	}
 	p.trialIs("a", "protected", "speaker") // its lease has not ended
-	for _, n := range p.nodes {
-		must.OK(t, n.node.trial.Expire(time.Now().Add(time.Hour)))
+	for _, n := range p.hosts {
+		must.OK(t, n.daemon.trial.Expire(time.Now().Add(time.Hour)))
 	}
 	p.noTrial()
 }
@@ -165,7 +165,7 @@ func TestTrialRefused(t *testing.T) {
 	if _, err := a.client.BeginTrial(ctx, req, strings.NewReader("kernel"), strings.NewReader("initrd")); err == nil || !strings.Contains(err.Error(), "6 of 60 bytes") {
 		t.Errorf("a file that is cut short: %v", err)
 	}
-	if d := a.node.roster.Driver("g"); d.Role() != pair.Primary {
+	if d := a.daemon.roster.Driver("g"); d.Role() != pair.Primary {
 		t.Error("the guest has moved")
 	}
 	if err := a.client.KillTrial(ctx); err == nil || errors.Is(err, api.ErrUnreachable) {

@@ -23,16 +23,16 @@ type refusedValue struct{ key, value string }
 func (r refusedValue) Error() string              { return "QEMU reported: not with " + r.value }
 func (r refusedValue) Spares(p *config.Pair) bool { return p.ListValues()[r.key] != r.value }
 
-func (p *testPair) do(node string, op pair.Op) (*api.PairStatus, error) {
-	return p.nodes[node].client.Do(p.T.Context(), "g", op, api.OpRequest{})
+func (p *testPair) do(host string, op pair.Op) (*api.PairStatus, error) {
+	return p.hosts[host].client.Do(p.T.Context(), "g", op, api.OpRequest{})
 }
 
 // awaitUndone waits until g is protected with a value, and both hosts say what was undone.
 func (p *testPair) awaitUndone(key, value, undone string) {
 	p.T.Helper()
-	for _, node := range []string{"a", "b"} {
-		p.awaitValue(node, "g", key, value)
-		p.awaitPair(node, "g", "the note "+undone, func(s api.PairStatus) bool { return strings.Contains(s.Undone, undone) && s.State == "protected" })
+	for _, host := range []string{"a", "b"} {
+		p.awaitValue(host, "g", key, value)
+		p.awaitPair(host, "g", "the note "+undone, func(s api.PairStatus) bool { return strings.Contains(s.Undone, undone) && s.State == "protected" })
 	}
 }
 
@@ -50,13 +50,13 @@ func TestTypoKeepsTheVM(t *testing.T) {
 	}
 	p.VMYAML = ", args: [-device, e2000]"
 	p.Config("a")
-	if _, err := p.nodes["a"].client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "host a: vm.args: QEMU refuses") {
+	if _, err := p.hosts["a"].client.Reload(t.Context()); err == nil || !strings.Contains(err.Error(), "host a: vm.args: QEMU refuses") {
 		t.Errorf("reload: %v", err)
 	}
 	if _, err := p.set("a", "", "backup.to", filepath.Join(p.Dir, "typo")); err == nil || !strings.Contains(err.Error(), "there is no directory") {
 		t.Errorf("backup.to: %v", err)
 	}
-	if s := p.nodes["b"].node.roster.Site(t.Context()); len(s.Settings) > 0 || p.QEMU("a") != qemu || !qemu.Lives() {
+	if s := p.hosts["b"].daemon.roster.Site(t.Context()); len(s.Settings) > 0 || p.QEMU("a") != qemu || !qemu.Lives() {
 		t.Errorf("settings: %+v", s.Settings)
 	}
 }
@@ -67,7 +67,7 @@ func TestFailedRestartIsUndone(t *testing.T) {
 	need.Programs(t, "qemu-img")
 	t.Parallel()
 	p := newProtectedPair(t)
-	a := p.nodes["a"]
+	a := p.hosts["a"]
 	p.mustSet("a", "g", "cpu", "Nehalem")
 	_, err := a.client.Restart(t.Context(), "g")
 	must.OK(t, err)
@@ -116,20 +116,20 @@ func TestUndoAfterPowerCut(t *testing.T) {
 			p.start("b")
 			p.awaitProtection("g", 0)
 			edit(c.better)
-			for _, node := range []string{"a", "b"} {
-				for _, change := range p.reload(node, "") {
+			for _, host := range []string{"a", "b"} {
+				for _, change := range p.reload(host, "") {
 					if !change.Applied {
-						t.Errorf("the correction on %s: %+v", node, change)
+						t.Errorf("the correction on %s: %+v", host, change)
 					}
 				}
 			}
 			if st := p.awaitProtection("g", 0); st.Undone != "" {
 				t.Errorf("after the correction: %s", st.Undone)
 			}
-			_, err := p.nodes["a"].client.Restart(t.Context(), "g")
+			_, err := p.hosts["a"].client.Restart(t.Context(), "g")
 			must.OK(t, err)
 			p.awaitValue("a", "g", c.key, c.better)
-			if st := p.nodes["a"].node.Status(); len(st.Warnings) > 0 || st.Pairs[0].Undone != "" {
+			if st := p.hosts["a"].daemon.Status(); len(st.Warnings) > 0 || st.Pairs[0].Undone != "" {
 				t.Errorf("afterwards: %+v", st)
 			}
 		})
@@ -164,8 +164,8 @@ func TestStartWithoutTheNewBridge(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	p.mustSet("a", "g", "bridge", "br1")
-	p.nodes["a"].plat.FailPaths("br1", syscall.ENODEV)
-	_, err := p.nodes["a"].client.Restart(t.Context(), "g")
+	p.hosts["a"].plat.FailPaths("br1", syscall.ENODEV)
+	_, err := p.hosts["a"].client.Restart(t.Context(), "g")
 	must.OK(t, err)
 	p.awaitUndone("network.bridge", "br0", "network.bridge=br1")
 }
@@ -175,7 +175,7 @@ func TestStartWithoutTheNewBridge(t *testing.T) {
 func TestWrongBridgeInTheFile(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.NetworkYAML = `network: {bridge: br9, tap: vm0, mac: "52:54:00:12:34:56"}`
 	b := p.prepare("b")
 	b.plat.FailPaths("br9", syscall.ENODEV)
@@ -183,10 +183,10 @@ func TestWrongBridgeInTheFile(t *testing.T) {
 	p.awaitValue("b", "g", "network.bridge", "br0")
 	p.protected("a", "b")
 	must.Come(t, "the warning", func() bool {
-		return strings.Contains(fmt.Sprint(b.node.Status().Warnings), "correct the file, and run colod reload")
+		return strings.Contains(fmt.Sprint(b.daemon.Status().Warnings), "correct the file, and run colod reload")
 	})
 	p.NetworkYAML = ""
-	if changes := p.reload("b", ""); len(changes) > 0 || len(b.node.Status().Warnings) > 0 {
+	if changes := p.reload("b", ""); len(changes) > 0 || len(b.daemon.Status().Warnings) > 0 {
 		t.Errorf("the correction: %+v", changes)
 	}
 }
@@ -200,11 +200,11 @@ func TestRestartNeedsItsFiles(t *testing.T) {
 	must.OK(t, os.WriteFile(cd, qemutest.MakeCD("CD"), 0o600))
 	p.mustSet("a", "g", "cdroms", cd)
 	must.OK(t, os.Remove(cd))
-	if _, err := p.nodes["a"].client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "the VM keeps running") || !qemu.Lives() {
+	if _, err := p.hosts["a"].client.Restart(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "the VM keeps running") || !qemu.Lives() {
 		t.Errorf("restart: %v", err)
 	}
 	must.OK(t, os.WriteFile(cd, []byte("CD"), 0o600))
-	_, err := p.nodes["a"].client.Restart(t.Context(), "g")
+	_, err := p.hosts["a"].client.Restart(t.Context(), "g")
 	must.OK(t, err)
 }
 
@@ -218,13 +218,13 @@ func TestSizeIsAWishUntilAnImageHasIt(t *testing.T) {
 	entry := func(size string) string {
 		return `    disks: [{path: "{dir}/g.raw", format: raw, size: ` + size + "}]\n"
 	}
-	for _, node := range []string{"a", "b"} {
-		must.OK(t, os.WriteFile(filepath.Join(p.Dir, node, "g.raw"), make([]byte, 1<<20), 0o600))
-		p.reload(node, entry("1M"))
+	for _, host := range []string{"a", "b"} {
+		must.OK(t, os.WriteFile(filepath.Join(p.Dir, host, "g.raw"), make([]byte, 1<<20), 0o600))
+		p.reload(host, entry("1M"))
 	}
 	change := func(q api.SiteChange) (*api.SiteAnswer, error) {
 		q.Pair = "g"
-		return p.nodes["a"].client.ChangeSite(t.Context(), q)
+		return p.hosts["a"].client.ChangeSite(t.Context(), q)
 	}
 	expect := func(size string) {
 		t.Helper()
@@ -262,7 +262,7 @@ func TestSizeIsAWishUntilAnImageHasIt(t *testing.T) {
 func TestHostThatIsOffHasNotTried(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	p.awaitState("a", "solo", "speaker")
 	answer, err := p.set("a", "g", "smp", "2")
 	if must.OK(t, err); !strings.Contains(fmt.Sprint(answer.Hosts[1].Warnings), "has not tried the change") {

@@ -12,8 +12,8 @@ import (
 func (p *testPair) awaitID(old string) (id string) {
 	p.T.Helper()
 	must.Come(p.T, "one ID on both hosts", func() bool {
-		a, _ := p.nodes["a"].node.PairStatus("g")
-		b, _ := p.nodes["b"].node.PairStatus("g")
+		a, _ := p.hosts["a"].daemon.PairStatus("g")
+		b, _ := p.hosts["b"].daemon.PairStatus("g")
 		id = a.Identity.String()
 		return id != "" && id != old && id == b.Identity.String()
 	})
@@ -25,7 +25,7 @@ func (p *testPair) awaitID(old string) (id string) {
 func TestVMIdentity(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	a := p.nodes["a"].client
+	a := p.hosts["a"].client
 	startAfter := func(op pair.Op) {
 		_, err := a.Do(t.Context(), "g", op, api.OpRequest{})
 		must.OK(t, err)

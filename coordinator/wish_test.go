@@ -114,12 +114,12 @@ func (r *restarting) boot(host string) {
 }
 
 func (r *restarting) kill(host string) {
-	r.nodes[host].crashed.Store(true)
-	r.nodes[host].stop(r.T)
+	r.hosts[host].crashed.Store(true)
+	r.hosts[host].stop(r.T)
 }
 
 func (r *restarting) restart(host string, req api.OpRequest) {
-	client := r.nodes[host].client
+	client := r.hosts[host].client
 	go func() {
 		_, err := client.Do(r.T.Context(), "g", "restart", req)
 		r.done <- err
@@ -137,7 +137,7 @@ func (r *restarting) setAndRestart() {
 func (r *restarting) restore() {
 	need.Programs(r.T, "qemu-img")
 	r.mustSet("a", "g", "vm.grace", "1m")
-	client, backup := r.nodes["a"].client, filepath.Join(r.T.TempDir(), "backup")
+	client, backup := r.hosts["a"].client, filepath.Join(r.T.TempDir(), "backup")
 	must.OK(r.T, os.WriteFile(backup, bytes.Repeat([]byte("o"), imageSize), 0o600))
 	req := api.RestoreRequest{Time: time.Now(), Disks: []api.RestoreDisk{{Size: imageSize, Bytes: imageSize}}}
 	go func() {
@@ -180,20 +180,20 @@ func (r *restarting) holdAfter(step string, command func()) {
 		gate.swallows.Store(step == won)
 		gate.refuses.Store(new(func(prev, next witness.Record) bool { return prev.Ended && !next.Ended }))
 	case claimed:
-		r.nodes[r.starter].plat.FailLaunches(errors.New("not yet"))
-		reached = func() bool { return strings.Contains(r.nodes[r.starter].log.String(), "not yet") }
+		r.hosts[r.starter].plat.FailLaunches(errors.New("not yet"))
+		reached = func() bool { return strings.Contains(r.hosts[r.starter].log.String(), "not yet") }
 	}
 	command()
 	must.Come(r.T, "the step "+step, func() bool { return reached() || len(r.done) > 0 && step != claimed })
 	if !reached() {
-		r.T.Fatalf("the command has ended before the step %s: %v\n%s", step, <-r.done, r.nodes["a"].log)
+		r.T.Fatalf("the command has ended before the step %s: %v\n%s", step, <-r.done, r.hosts["a"].log)
 	}
 }
 
 // release lets the restart go on.
 func (r *restarting) release() {
 	r.gates["a"].refuses.Store(nil)
-	r.nodes["a"].plat.FailLaunches(nil)
+	r.hosts["a"].plat.FailLaunches(nil)
 	if r.first.Lives() {
 		r.first.PowerOff()
 	}
@@ -207,12 +207,12 @@ func (r *restarting) awaitNewVM(hosts string, copied *platformtest.QEMU, wanted 
 	for began := time.Now(); time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 		last = nil
 		for host := range strings.SplitSeq(hosts, "") {
-			st, ok := r.nodes[host].node.PairStatus("g")
+			st, ok := r.hosts[host].daemon.PairStatus("g")
 			qemu := r.QEMU(host)
 			if ok && st.Role == "speaker" && (st.State == "solo" || st.Protected()) && qemu != r.first && qemu != copied && qemu.Lives() && wanted(st) {
 				return
 			}
-			last = append(last, fmt.Sprintf("%s: %s: %s\n%s", host, st.State, st.Reason, r.nodes[host].log))
+			last = append(last, fmt.Sprintf("%s: %s: %s\n%s", host, st.State, st.Reason, r.hosts[host].log))
 		}
 	}
 	r.T.Fatalf("the VM does not run as it should:\n%s", strings.Join(last, "\n"))
@@ -252,7 +252,7 @@ func TestInterruptedRestart(t *testing.T) {
 					r.holdAfter(step, func() { op.command(r) })
 					switch fault {
 					case "stop":
-						r.nodes["a"].stop(t)
+						r.hosts["a"].stop(t)
 					case "kill":
 						r.kill("a")
 					case "power", "loss":
@@ -262,7 +262,7 @@ func TestInterruptedRestart(t *testing.T) {
 						r.away.Store(true)
 						r.release()
 						must.Come(t, "the loss of the witness", func() bool {
-							return step == claimed || r.gates["a"].refused.Load() || strings.Contains(r.nodes["a"].log.String(), errGated.Error())
+							return step == claimed || r.gates["a"].refused.Load() || strings.Contains(r.hosts["a"].log.String(), errGated.Error())
 						})
 						r.away.Store(false)
 					}
@@ -306,7 +306,7 @@ func TestDefaultsSpareASlowVM(t *testing.T) {
 	copied := r.QEMU("b")
 	r.first.Lock()
 	for _, op := range []pair.Op{pair.OpStop, pair.OpDelete, "restart"} {
-		_, err := r.nodes["b"].client.Do(t.Context(), "g", op, api.OpRequest{})
+		_, err := r.hosts["b"].client.Do(t.Context(), "g", op, api.OpRequest{})
 		if err == nil || !strings.Contains(err.Error(), "has not shut down within 1s") || !strings.Contains(err.Error(), "--now") || !r.first.Lives() {
 			t.Fatalf("%s: the VM lives: %t; %v", op, r.first.Lives(), err)
 		}
@@ -325,7 +325,7 @@ func TestDrainDuringReboot(t *testing.T) {
 			r := newRestarting(t, kind)
 			copied := r.QEMU("b")
 			r.holdAfter(pressed, r.reboot)
-			answer, err := r.nodes["a"].client.Open(t.Context(), http.MethodPost, hostapi.DrainRoute, hostapi.DrainState{Drained: true})
+			answer, err := r.hosts["a"].client.Open(t.Context(), http.MethodPost, hostapi.DrainRoute, hostapi.DrainState{Drained: true})
 			must.OK(t, err)
 			answer.Body.Close()
 			r.release()
@@ -374,7 +374,7 @@ func TestShutdownOverridesRestart(t *testing.T) {
 					r := newRestarting(t, protectedVM)
 					r.holdAfter(step, r.reboot)
 					r.away.Store(!withWitness)
-					client, stopped := r.nodes[host].client, make(chan error, 1)
+					client, stopped := r.hosts[host].client, make(chan error, 1)
 					go func() {
 						_, err := client.Ask(t.Context(), "g", pair.OpStop, 0)
 						stopped <- err
@@ -398,7 +398,7 @@ func TestShutdownOverridesRestart(t *testing.T) {
 }
 
 func (r *restarting) wishFile(host string) string {
-	return filepath.Join(r.nodes[host].cfg.StateDir, "pairs", "g", "wish")
+	return filepath.Join(r.hosts[host].cfg.StateDir, "pairs", "g", "wish")
 }
 
 func (r *restarting) readWish(host string) string {
@@ -432,13 +432,13 @@ func TestOldWish(t *testing.T) {
 	r := newRestarting(t, diskVM)
 	r.holdAfter(pressed, r.restore)
 	must.Come(t, "the stored wish", func() bool { return r.readWish("a") != "" })
-	dir := r.nodes["a"].cfg.StateDir
+	dir := r.hosts["a"].cfg.StateDir
 	old, err := readLiveTree(os.DirFS(dir))
 	must.OK(t, err)
 	if old["pairs/g/wish"] == nil {
 		t.Fatal("the copy has no wish")
 	}
-	_, err = r.nodes["a"].client.Ask(t.Context(), "g", pair.OpStop, 0)
+	_, err = r.hosts["a"].client.Ask(t.Context(), "g", pair.OpStop, 0)
 	must.OK(t, err)
 	if err := <-r.done; err == nil || !strings.Contains(err.Error(), "keeps its disks") {
 		t.Errorf("restore: %v", err)
@@ -447,7 +447,7 @@ func TestOldWish(t *testing.T) {
 	r.crash("a")
 	must.OK(t, errors.Join(os.RemoveAll(dir), os.CopyFS(dir, old)))
 	r.boot("a")
-	must.Come(t, "the end of the old restore", func() bool { return strings.Contains(r.nodes["a"].log.String(), "a rollback was interrupted") })
+	must.Come(t, "the end of the old restore", func() bool { return strings.Contains(r.hosts["a"].log.String(), "a rollback was interrupted") })
 	r.expectOff("a")
 	if r.readDisk() != "n" || r.QEMU("a") != r.first {
 		t.Errorf("the disk is %q", r.readDisk())
@@ -541,7 +541,7 @@ func TestOperationsTakeTurns(t *testing.T) {
 				t.Parallel()
 				r := newRestarting(t, diskVM)
 				r.holdAfter(pressed, r.restore)
-				client, second := r.nodes[host].client, make(chan error, 1)
+				client, second := r.hosts[host].client, make(chan error, 1)
 				go func() { second <- next(t.Context(), client) }()
 				must.Come(t, "the second press", func() bool { return r.first.Presses() > 1 || len(second) > 0 })
 				if len(second) > 0 {
@@ -550,7 +550,7 @@ func TestOperationsTakeTurns(t *testing.T) {
 				r.release()
 				must.OK(t, <-r.done)
 				must.OK(t, <-second)
-				if st, _ := r.nodes["a"].node.PairStatus("g"); name == "reboot" && st.Generation != 5 {
+				if st, _ := r.hosts["a"].daemon.PairStatus("g"); name == "reboot" && st.Generation != 5 {
 					t.Errorf("generation %d is not that of two ends and two starts", st.Generation)
 				}
 				if r.readDisk() != "o" || !r.QEMU("a").Lives() {
@@ -569,7 +569,7 @@ func TestReloadDuringRestore(t *testing.T) {
 	r.holdAfter(pressed, r.restore)
 	r.PairYAML = strings.Replace(r.PairYAML, "1M", "2M", 1)
 	r.Config("a")
-	answer, err := r.nodes["a"].client.Reload(t.Context())
+	answer, err := r.hosts["a"].client.Reload(t.Context())
 	must.OK(t, err)
 	if !slices.ContainsFunc(answer.Changes, func(c api.ConfigChange) bool { return strings.Contains(c.Reason, "gets the change after that") }) {
 		t.Errorf("reload: %+v", answer)
@@ -589,8 +589,8 @@ func TestOffWithoutTheWitness(t *testing.T) {
 		}
 	}
 	restartWithoutWitness := func(r *restarting) {
-		r.nodes["a"].stop(r.T)
-		r.nodes["b"].stop(r.T)
+		r.hosts["a"].stop(r.T)
+		r.hosts["b"].stop(r.T)
 		r.away.Store(true)
 		r.boot("a")
 	}

@@ -25,7 +25,7 @@ func TestWitnessTakesNoWrites(t *testing.T) {
 	must.OK(t, os.Mkdir(dir, 0o700))
 	must.OK(t, unix.Mount("none", dir, "tmpfs", 0, "size=1m"))
 	t.Cleanup(func() {
-		for _, n := range p.nodes {
+		for _, n := range p.hosts {
 			n.stop(t)
 		}
 		if err := unix.Unmount(dir, 0); err != nil {
@@ -36,7 +36,7 @@ func TestWitnessTakesNoWrites(t *testing.T) {
 	p.start("b")
 	p.protected("a", "b")
 	witness := func() (found api.SupervisedPart) {
-		for _, part := range a.node.Status().Supervision {
+		for _, part := range a.daemon.Status().Supervision {
 			if part.Part == supervise.PartWitness {
 				found = part
 			}
@@ -53,7 +53,7 @@ func TestWitnessTakesNoWrites(t *testing.T) {
 	if !strings.Contains(a.log.String(), why) {
 		t.Errorf("the log does not say %q", why)
 	}
-	if got := a.node.sup.Sample().Witness; got == nil || *got != (metrics.Witness{Problem: witness().Reason}) {
+	if got := a.daemon.sup.Sample().Witness; got == nil || *got != (metrics.Witness{Problem: witness().Reason}) {
 		t.Errorf("metrics: %+v", got)
 	}
 	must.OK(t, unix.Mount("none", dir, "", unix.MS_REMOUNT, ""))

@@ -52,50 +52,50 @@ func (p *witnessPair) swapWitness(aside, back string) {
 }
 
 // accept waits until the connected hosts know each other, and has one of them accept the witness.
-func (p *witnessPair) accept(node string, force bool) (*api.WitnessAnswer, error) {
-	for name, n := range p.nodes {
-		if n.node.ctx.Err() != nil {
+func (p *witnessPair) accept(host string, force bool) (*api.WitnessAnswer, error) {
+	for name, n := range p.hosts {
+		if n.daemon.ctx.Err() != nil {
 			continue
 		}
 		p.await(name, "facts of the others", func(api.PairStatus) bool {
-			for other, o := range p.nodes {
-				if runs := o.node.ctx.Err() == nil; other != name && runs != (n.node.peers.Peer(other) != nil) {
+			for other, o := range p.hosts {
+				if runs := o.daemon.ctx.Err() == nil; other != name && runs != (n.daemon.peers.Peer(other) != nil) {
 					return false
 				}
 			}
 			return true
 		})
 	}
-	return p.nodes[node].client.AcceptWitness(p.T.Context(), api.WitnessRequest{Force: force})
+	return p.hosts[host].client.AcceptWitness(p.T.Context(), api.WitnessRequest{Force: force})
 }
 
-func (p *witnessPair) mustAccept(node string, force bool, moved ...string) {
+func (p *witnessPair) mustAccept(host string, force bool, moved ...string) {
 	p.T.Helper()
-	a, err := p.accept(node, force)
+	a, err := p.accept(host, force)
 	if err != nil || !slices.Equal(a.Moved, moved) {
-		p.T.Fatalf("accept on %s: %+v, %v; want %v moved", node, a, err, moved)
+		p.T.Fatalf("accept on %s: %+v, %v; want %v moved", host, a, err, moved)
 	}
 }
 
-func (p *witnessPair) mustRefuse(node string, force bool, why string) {
+func (p *witnessPair) mustRefuse(host string, force bool, why string) {
 	p.T.Helper()
-	if a, err := p.accept(node, force); err == nil || !strings.Contains(err.Error(), why) {
-		p.T.Fatalf("accept on %s: %+v, %v; want %q", node, a, err, why)
+	if a, err := p.accept(host, force); err == nil || !strings.Contains(err.Error(), why) {
+		p.T.Fatalf("accept on %s: %+v, %v; want %q", host, a, err, why)
 	}
 }
 
-func (p *witnessPair) ask(node string, op pair.Op) {
+func (p *witnessPair) ask(host string, op pair.Op) {
 	p.T.Helper()
-	_, err := p.nodes[node].client.Ask(p.T.Context(), "g", op, 0)
+	_, err := p.hosts[host].client.Ask(p.T.Context(), "g", op, 0)
 	must.OK(p.T, err)
 }
 
-func (p *witnessPair) readRecord(node string) witness.Record {
+func (p *witnessPair) readRecord(host string) witness.Record {
 	p.T.Helper()
-	p.await(node, "an answer", func(api.PairStatus) bool { return true })
+	p.await(host, "an answer", func(api.PairStatus) bool { return true })
 	ctx, cancel := context.WithTimeout(p.T.Context(), patience)
 	defer cancel()
-	r, err := p.nodes[node].node.arb.Get(ctx, "g")
+	r, err := p.hosts[host].daemon.arb.Get(ctx, "g")
 	must.OK(p.T, err)
 	return r
 }
@@ -103,13 +103,13 @@ func (p *witnessPair) readRecord(node string) witness.Record {
 // expectRecord checks that both hosts use one witness, and that it holds want.
 func (p *witnessPair) expectRecord(want witness.Record) {
 	p.T.Helper()
-	for name, n := range p.nodes {
+	for name, n := range p.hosts {
 		if got := p.readRecord(name); got != want {
 			p.T.Fatalf("%s reads %+v, want %+v", name, got, want)
 		}
 		p.await(name, "a witness that is ready", func(s api.PairStatus) bool {
-			return s.Generation == want.Generation && len(n.node.roster.Driver("g").Strangers()) == 0 &&
-				slices.ContainsFunc(n.node.Status().Supervision, func(s api.SupervisedPart) bool { return s.Part == supervise.PartWitness && s.State == "ok" })
+			return s.Generation == want.Generation && len(n.daemon.roster.Driver("g").Strangers()) == 0 &&
+				slices.ContainsFunc(n.daemon.Status().Supervision, func(s api.SupervisedPart) bool { return s.Part == supervise.PartWitness && s.State == "ok" })
 		})
 	}
 }
@@ -125,10 +125,10 @@ func TestReplaceWitness(t *testing.T) {
 	p.expectRecord(before)
 	p.protected("a", "b")
 	p.await("a", "the registry", func(api.PairStatus) bool {
-		c := p.nodes["a"].node.Cluster(t.Context())
+		c := p.hosts["a"].daemon.Cluster(t.Context())
 		return len(c.Nodes) == 2 && len(c.Pairs) == 1 && len(c.Pairs[0].Views) == 2
 	})
-	entries, err := p.nodes["a"].node.audit.Last(1, "")
+	entries, err := p.hosts["a"].daemon.audit.Last(1, "")
 	if err != nil || len(entries) != 1 || entries[0].What != "accept witness" || !strings.Contains(entries[0].Who.Name, "through host b") {
 		t.Errorf("audit log of a: %+v, %v", entries, err)
 	}
@@ -138,7 +138,7 @@ func TestReplaceWitness(t *testing.T) {
 	p.mustRefuse("a", true, "not empty")
 	p.QEMU("a").Die("signal: killed")
 	p.awaitState("b", "claiming", "secondary")
-	if _, err := p.nodes["b"].node.arb.Get(t.Context(), "g"); !errors.As(err, new(*witnessetcd.OtherClusterError)) {
+	if _, err := p.hosts["b"].daemon.arb.Get(t.Context(), "g"); !errors.As(err, new(*witnessetcd.OtherClusterError)) {
 		t.Errorf("read from the old witness: %v", err)
 	}
 	p.swapWitness("old", "new")
@@ -153,7 +153,7 @@ func TestReplaceWitness(t *testing.T) {
 	var wg sync.WaitGroup
 	for _, name := range []string{"a", "b", "a", "b"} {
 		wg.Go(func() {
-			if _, err := p.nodes[name].client.AcceptWitness(t.Context(), api.WitnessRequest{}); err != nil {
+			if _, err := p.hosts[name].client.AcceptWitness(t.Context(), api.WitnessRequest{}); err != nil {
 				t.Errorf("accept on %s: %v", name, err)
 			}
 		})
@@ -174,12 +174,12 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 	p.await("b", "the deletion", func(s api.PairStatus) bool { return s.Generation == before.Generation })
 	for step, moved := range [][]string{nil, {"b"}, {"a", "b"}} {
 		p.swapWitness("old"+string(rune('0'+step)), "")
-		arb := p.nodes["a"].node.arb.(*witnessetcd.Witness)
+		arb := p.hosts["a"].daemon.arb.(*witnessetcd.Witness)
 		c, err := arb.Inspect(t.Context())
 		must.OK(t, err)
 		must.OK(t, errors.Join(c.Reserve(t.Context(), witnessmove.MakeHeir(arb.ID())), c.Close()))
 		for _, name := range moved {
-			_, err := p.nodes[name].node.AnswerWitness(t.Context(), &witnessmove.Move{To: c.Reserved})
+			_, err := p.hosts[name].daemon.AnswerWitness(t.Context(), &witnessmove.Move{To: c.Reserved})
 			must.OK(t, err)
 		}
 		for _, name := range []string{"a", "b"} {
@@ -188,7 +188,7 @@ func TestReplaceWitnessInterrupted(t *testing.T) {
 		}
 		p.mustAccept("a", false, "a", "b")
 		p.expectRecord(before)
-		for name := range p.nodes {
+		for name := range p.hosts {
 			if st := p.awaitState(name, "stopped", "none"); st.VM != nil {
 				t.Fatalf("the deleted guest runs on %s", name)
 			}
@@ -214,7 +214,7 @@ func TestWitnessAndHostLost(t *testing.T) {
 		if s.VM != nil {
 			t.Fatal("a second primary")
 		}
-		return slices.ContainsFunc(a.node.Status().Supervision, func(s api.SupervisedPart) bool { return strings.Contains(s.Reason, "colod witness accept") })
+		return slices.ContainsFunc(a.daemon.Status().Supervision, func(s api.SupervisedPart) bool { return strings.Contains(s.Reason, "colod witness accept") })
 	})
 	p.mustAccept("a", false, "a")
 	p.protected("b", "a")
@@ -261,17 +261,17 @@ func TestReturningHostStillRuns(t *testing.T) {
 	p.swapWitness("old", "")
 
 	// This is what host a writes when it is forced to accept the witness, and to start the VM.
-	arb := p.nodes["b"].node.arb.(*witnessetcd.Witness)
+	arb := p.hosts["b"].daemon.arb.(*witnessetcd.Witness)
 	c, err := arb.Inspect(t.Context())
 	must.OK(t, err)
 	must.OK(t, c.Reserve(t.Context(), witnessmove.MakeHeir(arb.ID())))
 	must.OK(t, errors.Join(c.Fill(t.Context(), []witness.Record{before}), c.Close()))
 	a := p.start("a")
 	p.await("a", "an answer", func(api.PairStatus) bool { return true })
-	_, err = a.node.AnswerWitness(t.Context(), &witnessmove.Move{To: c.ID})
+	_, err = a.daemon.AnswerWitness(t.Context(), &witnessmove.Move{To: c.ID})
 	must.OK(t, err)
 	started := witness.Record{Pair: "g", Generation: before.Generation + 1, Primary: "a"}
-	_, err = a.node.arb.Swap(t.Context(), p.readRecord("a"), started)
+	_, err = a.daemon.arb.Swap(t.Context(), p.readRecord("a"), started)
 	must.OK(t, err)
 
 	p.mustRefuse("b", true, "systemctl restart colod")
@@ -288,7 +288,7 @@ func TestNewHostAndNewWitness(t *testing.T) {
 	p := newWitnessPair(t)
 	p.swapWitness("old", "")
 	p.crash("b")
-	must.OK(t, os.RemoveAll(p.nodes["b"].cfg.StateDir))
+	must.OK(t, os.RemoveAll(p.hosts["b"].cfg.StateDir))
 	p.start("b")
 	p.readRecord("b")
 	guest := p.QEMU("a")
@@ -312,15 +312,15 @@ func TestStopOutlivesWitness(t *testing.T) {
 	p.awaitState("b", "solo", "speaker")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	before, err := p.nodes["b"].client.Ask(ctx, "g", pair.OpStop, 0)
+	before, err := p.hosts["b"].client.Ask(ctx, "g", pair.OpStop, 0)
 	must.OK(t, err)
-	p.nodes["b"].stop(t)
+	p.hosts["b"].stop(t)
 	must.OK(t, os.RemoveAll(filepath.Join(p.Dir, "arbiter")))
-	for _, n := range p.nodes {
+	for _, n := range p.hosts {
 		must.OK(t, os.Remove(filepath.Join(n.cfg.StateDir, keptWitness)))
 	}
 	for range 2 { // a restart must not attribute the note to the new witness
-		p.nodes["a"].stop(t)
+		p.hosts["a"].stop(t)
 		p.start("a")
 		p.await("a", "a wait for b", func(s api.PairStatus) bool {
 			if s.VM != nil {
@@ -330,12 +330,12 @@ func TestStopOutlivesWitness(t *testing.T) {
 		})
 	}
 	p.start("b")
-	for name := range p.nodes {
+	for name := range p.hosts {
 		if st := p.awaitState(name, "stopped", "none"); st.Generation != before.Generation {
 			t.Errorf("%s: generation %d, want %d", name, st.Generation, before.Generation)
 		}
 	}
-	_, err = p.nodes["b"].client.Ask(ctx, "g", pair.OpStart, 0)
+	_, err = p.hosts["b"].client.Ask(ctx, "g", pair.OpStart, 0)
 	must.OK(t, err)
 	p.protected("b", "a")
 }

@@ -49,7 +49,7 @@ func TestTwoWitnesses(t *testing.T) {
 				}
 			}
 			p.await("a", "a word in the status", func(api.PairStatus) bool {
-				return slices.ContainsFunc(a.node.Status().Supervision, func(s api.SupervisedPart) bool {
+				return slices.ContainsFunc(a.daemon.Status().Supervision, func(s api.SupervisedPart) bool {
 					return s.Part == supervise.PartWitness && s.State == "failed" && strings.HasPrefix(s.Reason, "b and this host use different witnesses")
 				})
 			})
@@ -81,13 +81,13 @@ func TestTwoWitnesses(t *testing.T) {
 func TestReplacedWitness(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	if _, err := p.nodes["a"].client.Ask(t.Context(), "g", pair.OpFailover, 0); err != nil {
+	if _, err := p.hosts["a"].client.Ask(t.Context(), "g", pair.OpFailover, 0); err != nil {
 		t.Fatal(err)
 	}
 	p.protected("b", "a")
 	guest := p.QEMU("b")
 	for _, n := range []string{"a", "b"} {
-		p.nodes[n].stop(t)
+		p.hosts[n].stop(t)
 	}
 	must.OK(t, os.RemoveAll(filepath.Join(p.Dir, "arbiter")))
 	b := p.start("b")
@@ -98,7 +98,7 @@ func TestReplacedWitness(t *testing.T) {
 		t.Fatal("the guest was ended")
 	}
 	for _, n := range []string{"a", "b"} {
-		must.OK(t, os.Remove(filepath.Join(p.nodes[n].cfg.StateDir, keptWitness)))
+		must.OK(t, os.Remove(filepath.Join(p.hosts[n].cfg.StateDir, keptWitness)))
 	}
 	p.start("b")
 	p.awaitState("b", "solo", "speaker")

@@ -63,11 +63,11 @@ func (s survivor) keepSilent(d time.Duration) {
 	})
 }
 
-func awaitProxy(t *testing.T, p *pair, node int, what string, holds func(*Proxy) bool) {
+func awaitProxy(t *testing.T, p *pair, host int, what string, holds func(*Proxy) bool) {
 	t.Helper()
 	for limit := time.Now().Add(20 * time.Second); time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
 		var ok bool
-		if p.on(node, func(px *Proxy) { ok = holds(px) }); ok {
+		if p.on(host, func(px *Proxy) { ok = holds(px) }); ok {
 			return
 		}
 	}

@@ -19,7 +19,7 @@ packages_with = $(sort $(shell grep -rlE --include='*_test.go' '^func $(1)' . | 
 # in test-guests if it is an end-to-end test. So none can be left out.
 QEMU_TESTS    := ^TestReal
 WEB_TESTS     := InChromium$$
-E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Node)|OtherFaults|Demo|Disk|RandomCommands|EachAdviceIsFollowed)$$
+E2E_MAIN      := ^Test(Status|StaticAgrees|RandomDiverges|Transcripts|LossOf(Primary|Secondary|Host)|OtherFaults|Demo|Disk|RandomCommands|EachAdviceIsFollowed)$$
 E2E_SAMPLES   := ^TestPartitions$$/^both-ways$$|^TestPlannedOperations$$/^switchover$$
 E2E_FAULTS    := ^Test(Torture.*|SlowCopy|HungVM|Power.*|Lives|Partitions|Blips|PlannedOperations|WitnessNotReady|.*Spare|FailoversInARow|MuteSecondary|FrozenColod|Night|BackToBack|ClientsNetwork)$$
 E2E_DISKS     := ^Test(Disk.+|Large|Care|Resync|Restore|RestoreAfterChanges|NBDClientDuringADrain)$$

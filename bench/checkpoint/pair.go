@@ -72,17 +72,17 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.QEMU
 	for _, f := range change {
 		f(&h.cfg)
 	}
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
+	for _, host := range []string{lab.HostA, lab.HostB} {
 		for _, args := range [][]string{{"tuntap", "add", vmTap, "mode", "tap", "vnet_hdr"}, {"link", "set", vmTap, "up"}} {
-			if out, err := l.Command(t.Context(), node, append([]string{"ip"}, args...)...).CombinedOutput(); err != nil {
-				t.Fatalf("make tap on node %s: %v: %s", node, err, out)
+			if out, err := l.Command(t.Context(), host, append([]string{"ip"}, args...)...).CombinedOutput(); err != nil {
+				t.Fatalf("make tap on node %s: %v: %s", host, err, out)
 			}
 		}
 		t.Cleanup(func() {
-			_ = l.Command(context.Background(), node, "ip", "link", "del", vmTap).Run() // gone with the lab at the latest
+			_ = l.Command(context.Background(), host, "ip", "link", "del", vmTap).Run() // gone with the lab at the latest
 		})
 	}
-	h.primary = h.launch(t, lab.NodeA, "p", false)
+	h.primary = h.launch(t, lab.HostA, "p", false)
 	t.Cleanup(func() { t.Must(end(h.primary)) })
 	h.await(guest.Ready)
 	h.await(ready)
@@ -109,10 +109,10 @@ func (h *host) console() []byte {
 	return b
 }
 
-func (h *host) launch(t *rig.TB, node, name string, incoming bool) (v *qmp.QEMU) {
+func (h *host) launch(t *rig.TB, host, name string, incoming bool) (v *qmp.QEMU) {
 	cfg := h.cfg
 	cfg.RunDir = filepath.Join(h.dir, name)
-	t.Must(h.lab.In(node, func() (err error) {
+	t.Must(h.lab.In(host, func() (err error) {
 		v, err = qmp.Launch(t.Context(), cfg, incoming)
 		return err
 	}))
@@ -142,7 +142,7 @@ func (h *host) protect(t *rig.TB, ch channel) *protection {
 	defer cancel()
 	h.n++
 	p := &protection{h: h, ch: ch, records: make(chan relay.Checkpoint, 16)}
-	p.second = h.launch(t, lab.NodeB, fmt.Sprintf("s%d", h.n), true)
+	p.second = h.launch(t, lab.HostB, fmt.Sprintf("s%d", h.n), true)
 	t.Cleanup(p.end)
 	in, out := filepath.Join(h.dir, fmt.Sprintf("i%d", h.n)), filepath.Join(h.dir, fmt.Sprintf("o%d", h.n))
 	t.Must(p.second.PrepareSecondary(ctx, in))
@@ -159,11 +159,11 @@ func (h *host) protect(t *rig.TB, ch channel) *protection {
 // wire makes a connection between the hosts.
 func (h *host) wire(ctx context.Context) (a, b net.Conn, err error) {
 	var l net.Listener
-	if err := h.lab.In(lab.NodeB, func() (err error) { l, err = net.Listen("tcp", lab.NodeBIPv4+":0"); return err }); err != nil {
+	if err := h.lab.In(lab.HostB, func() (err error) { l, err = net.Listen("tcp", lab.HostBIPv4+":0"); return err }); err != nil {
 		return nil, nil, err
 	}
 	defer l.Close()
-	if err := h.lab.In(lab.NodeA, func() (err error) {
+	if err := h.lab.In(lab.HostA, func() (err error) {
 		a, err = (&net.Dialer{}).DialContext(ctx, "tcp", l.Addr().String())
 		return err
 	}); err != nil {

@@ -56,7 +56,7 @@ type Pair struct {
 	t                  *rig.TB
 	client, host, peer *netnstest.NS
 	guest              [2]*netnstest.NS
-	node               [2]*remote
+	hosts              [2]*remote
 	servers            [2][]*exec.Cmd
 	epoch              uint64
 	mode               Mode
@@ -92,11 +92,11 @@ func New(t *rig.TB, o Options) *Pair {
 		if o.Profile != "" && i == 0 {
 			args = []string{"-cpuprofile", o.Profile}
 		}
-		p.node[i] = start(t, host, args...)
+		p.hosts[i] = start(t, host, args...)
 		ctx, cancel := p.ctx()
-		p.node[i].must(ctx, "Open", Settings{Side: side, Dir: t.TempDir(), Keys: keys}, nil)
+		p.hosts[i].must(ctx, "Open", Settings{Side: side, Dir: t.TempDir(), Keys: keys}, nil)
 		cancel()
-		go p.faults(p.node[i])
+		go p.faults(p.hosts[i])
 		netnstest.NewVM(host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC, Addrs: []string{guestIP + "/24"}})
 		// What a copied state would bring along: the secondary's questions for its neighbours stay
 		// unanswered.
@@ -154,7 +154,7 @@ func (p *Pair) faults(r *remote) {
 func (p *Pair) takeFaults() (all []string) {
 	ctx, cancel := p.ctx()
 	defer cancel()
-	for _, r := range p.node {
+	for _, r := range p.hosts {
 		var texts []string
 		r.must(ctx, "Faults", None{}, &texts)
 		all = append(all, texts...)
@@ -174,7 +174,7 @@ func (p *Pair) ctx() (context.Context, context.CancelFunc) {
 func (p *Pair) Enter(m Mode) {
 	ctx, cancel := p.ctx()
 	defer cancel()
-	a, b := p.node[0], p.node[1]
+	a, b := p.hosts[0], p.hosts[1]
 	if p.soloed && p.mode != Kernel {
 		a.must(ctx, "BecomeUnprotected", None{}, nil)
 	} else if !p.soloed {
@@ -246,8 +246,8 @@ func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 	var out, text bytes.Buffer
 	c.Stdout, c.Stderr = &out, &text
 	var s Sample
-	before := p.node[0].stats(ctx)
-	a, b := p.node[0].used(), p.node[1].used()
+	before := p.hosts[0].stats(ctx)
+	a, b := p.hosts[0].used(), p.hosts[1].used()
 	self0, servers := p.own()
 	p.t.Must(p.client.Start(c))
 	ended := make(chan error, 1)
@@ -262,13 +262,13 @@ func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 			err = <-ended
 		}
 	}
-	s.A, s.B = p.node[0].used().Sub(a), p.node[1].used().Sub(b)
+	s.A, s.B = p.hosts[0].used().Sub(a), p.hosts[1].used().Sub(b)
 	own, after := p.own()
 	s.Stands = own - self0
 	for i := range s.Server {
 		s.Server[i] = after[i] - servers[i]
 	}
-	s.StatsA = sub(p.node[0].stats(context.WithoutCancel(ctx)), before)
+	s.StatsA = sub(p.hosts[0].stats(context.WithoutCancel(ctx)), before)
 	if f := p.takeFaults(); len(f) > 0 {
 		return s, fmt.Errorf("%s in mode %s: %s", kind, p.mode, f[0])
 	}

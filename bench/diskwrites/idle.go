@@ -23,9 +23,9 @@ func (r *runner) measureIdleWrites(t *rig.TB, system string) {
 	s := r.boot(t, system, "", "64M")
 	t.Must(bounded.Sleep(t.Context(), time.Duration(r.choose(15, 1))*time.Second))
 	var dirs []string
-	for _, node := range s.lab.Nodes() {
-		dirs = append(dirs, s.lab.StateDir(node)) // on the same file system as the images
-		t.Must(syncFileSystem(s.lab.StateDir(node)))
+	for _, host := range s.lab.Hosts() {
+		dirs = append(dirs, s.lab.StateDir(host)) // on the same file system as the images
+		t.Must(syncFileSystem(s.lab.StateDir(host)))
 	}
 	readAll := func() (all []diskCounts) {
 		for _, dir := range dirs {

@@ -43,7 +43,7 @@ func (r *runner) boot(t *rig.TB, system string, template string, sizes ...string
 		opt.MoreDisks = append(opt.MoreDisks, lab.Disk{Size: size, Kind: "replicated", Unformatted: true, From: template})
 	}
 	if system == base {
-		opt.Releases = map[string]string{lab.NodeA: r.baseProgram, lab.NodeB: r.baseProgram}
+		opt.Releases = map[string]string{lab.HostA: r.baseProgram, lab.HostB: r.baseProgram}
 	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
@@ -158,17 +158,17 @@ func (s *subject) measureLeastPause(t *rig.TB, n int64) float64 {
 
 // listProcesses returns the QEMUs and the daemons of both hosts.
 func (s *subject) listProcesses(t *rig.TB) (all []process) {
-	for _, node := range s.lab.Nodes() {
-		if s.system == native && node != lab.NodeA {
+	for _, host := range s.lab.Hosts() {
+		if s.system == native && host != lab.HostA {
 			continue
 		}
-		pid, err := s.lab.FindQEMU(node)
+		pid, err := s.lab.FindQEMU(host)
 		t.Must(err)
-		all = append(all, process{"QEMU on " + node, pid, true})
+		all = append(all, process{"QEMU on " + host, pid, true})
 		if s.status != nil {
-			pid, err = s.lab.Daemon(node)
+			pid, err = s.lab.Daemon(host)
 			t.Must(err)
-			all = append(all, process{"colod on " + node, pid, false})
+			all = append(all, process{"colod on " + host, pid, false})
 		}
 	}
 	return all

@@ -87,7 +87,7 @@ func (r *runner) boot(t *rig.TB, system, program string) {
 	opt := lab.Options{Program: program, Router: true, Line: plainLine, Native: system == native, Defaults: true, Timeout: heartbeatTimeout}
 	if system == base {
 		old, name := rig.FindRelease(t, r.Base)
-		opt.Releases = map[string]string{lab.NodeA: old, lab.NodeB: old}
+		opt.Releases = map[string]string{lab.HostA: old, lab.HostB: old}
 		r.result.How = append(r.result.How, "The system base is "+name+".")
 	}
 	r.Log("starting the VM of %s", system)

@@ -55,7 +55,7 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 	}
 	if system == "base" {
 		program, _ := rig.FindRelease(t, o.Base)
-		opt.Releases = map[string]string{lab.NodeA: program, lab.NodeB: program}
+		opt.Releases = map[string]string{lab.HostA: program, lab.HostB: program}
 	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
@@ -67,7 +67,7 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 		// Only the first VM gets new connections. Emulating them in all VMs would take the
 		// processors from the promotions.
 		connecting := rig.StartConnectingProbe(t, l)
-		add(HostLost, "ms", measureWait(t, l, loads, lab.KillNode))
+		add(HostLost, "ms", measureWait(t, l, loads, lab.KillHost))
 		add(NewConnection, "ms", rig.LongestWait(connecting.Stop(t)))
 		began := time.Now()
 		_, err := l.Fault(ctx, lab.Heal, "")

@@ -69,12 +69,12 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	if c.dir, err = os.MkdirTemp(l.Dir(), "q"); err != nil {
 		return c, err
 	}
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		if err := c.makeTap(ctx, node); err != nil {
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		if err := c.makeTap(ctx, host); err != nil {
 			return c, err
 		}
 	}
-	if c.Primary, err = c.launch(ctx, lab.NodeA, o, primaryChardevs(c.dir), false); err != nil {
+	if c.Primary, err = c.launch(ctx, lab.HostA, o, primaryChardevs(c.dir), false); err != nil {
 		return c, err
 	}
 	if err := l.AwaitGuest(ctx); err != nil {
@@ -83,7 +83,7 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	if o.BeforeCopy != nil {
 		o.BeforeCopy()
 	}
-	if c.Secondary, err = c.launch(ctx, lab.NodeB, o, secondaryChardevs(), true); err != nil {
+	if c.Secondary, err = c.launch(ctx, lab.HostB, o, secondaryChardevs(), true); err != nil {
 		return c, err
 	}
 	for _, qemu := range []*qmp.QEMU{c.Primary, c.Secondary} {
@@ -114,15 +114,15 @@ func (c *Chain) promptHelpers() error {
 	return nil
 }
 
-func (c *Chain) runDir(node string) string { return filepath.Join(c.lab.Dir(), node, "q") }
+func (c *Chain) runDir(host string) string { return filepath.Join(c.lab.Dir(), host, "q") }
 
-func (c *Chain) makeTap(ctx context.Context, node string) error {
+func (c *Chain) makeTap(ctx context.Context, host string) error {
 	for _, args := range [][]string{
 		{"ip", "tuntap", "add", tap, "mode", "tap", "vnet_hdr"},
 		{"ip", "link", "set", tap, "txqueuelen", "4000", "master", lab.Bridge, "up"},
 	} {
-		if out, err := c.lab.Command(ctx, node, args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("make tap on node %s: %w: %s", node, err, strings.TrimSpace(string(out)))
+		if out, err := c.lab.Command(ctx, host, args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("make tap on node %s: %w: %s", host, err, strings.TrimSpace(string(out)))
 		}
 	}
 	return nil
@@ -130,19 +130,19 @@ func (c *Chain) makeTap(ctx context.Context, node string) error {
 
 // launch starts one side: the command line that colod uses, with the chain's character devices
 // behind it.
-func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []string, incoming bool) (qemu *qmp.QEMU, err error) {
+func (c *Chain) launch(ctx context.Context, host string, o Options, chardevs []string, incoming bool) (qemu *qmp.QEMU, err error) {
 	kernel, initrd, cmdline := c.lab.Boot()
 	cfg := qmp.QEMUConfig{
 		Name: "peer", Accel: qmp.TCG, CPU: c.lab.CPU(), Memory: o.Memory, SMP: o.SMP, Kernel: kernel, Initrd: initrd, Append: cmdline,
 		Tap: tap, MAC: lab.GuestMAC, Args: chardevs, Reach: []string{qmp.ReachEverything}, // its COLO uses the network itself
-		RunDir: c.runDir(node), // below the host's directory, where the lab's faults look for its QEMU
+		RunDir: c.runDir(host), // below the host's directory, where the lab's faults look for its QEMU
 	}
 	if o.Disk != "" {
 		// With if=virtio, QEMU would put this disk behind the replicated ones.
 		cfg.Args = append(cfg.Args, "-drive", "if=none,id=first,format=raw,snapshot=on,file="+strings.ReplaceAll(o.Disk, ",", ",,"),
 			"-device", "virtio-blk-pci,drive=first")
 	}
-	disks, err := c.prepareDisks(ctx, node)
+	disks, err := c.prepareDisks(ctx, host)
 	if err != nil {
 		return nil, fmt.Errorf("start QEMU's COLO: %w", err)
 	}
@@ -156,12 +156,12 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 	if s := c.lab.Shim(); s != "" {
 		cfg.Env = []string{"LD_PRELOAD=" + s}
 	}
-	err = c.lab.In(node, func() (err error) {
+	err = c.lab.In(host, func() (err error) {
 		qemu, err = qmp.Launch(ctx, cfg, incoming)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("start QEMU's COLO: node %s: %w", node, err)
+		return nil, fmt.Errorf("start QEMU's COLO: node %s: %w", host, err)
 	}
 	_ = priority.Set(qemu.PID(), 0) // as colod does with its QEMUs, however the benchmark was started
 	return qemu, nil
@@ -169,7 +169,7 @@ func (c *Chain) launch(ctx context.Context, node string, o Options, chardevs []s
 
 func primaryChardevs(dir string) []string {
 	listen := func(id string, port int) string {
-		return fmt.Sprintf("socket,id=%s,host=%s,port=%d,server=on,wait=off,nodelay=on", id, lab.NodeAIPv4, port)
+		return fmt.Sprintf("socket,id=%s,host=%s,port=%d,server=on,wait=off,nodelay=on", id, lab.HostAIPv4, port)
 	}
 	local := func(id, name, role string) string {
 		return fmt.Sprintf("socket,id=%s,path=%s%s", id, filepath.Join(dir, name), role)
@@ -187,7 +187,7 @@ func primaryChardevs(dir string) []string {
 
 func secondaryChardevs() []string {
 	connect := func(id string, port int) string {
-		return fmt.Sprintf("socket,id=%s,host=%s,port=%d,reconnect=1,nodelay=on", id, lab.NodeAIPv4, port)
+		return fmt.Sprintf("socket,id=%s,host=%s,port=%d,reconnect=1,nodelay=on", id, lab.HostAIPv4, port)
 	}
 	return []string{"-chardev", connect("red0", portMirror), "-chardev", connect("red1", portCompare),
 		"-object", "filter-redirector,id=f1,netdev=net0,queue=tx,indev=red0,vnet_hdr_support=on",
@@ -201,7 +201,7 @@ func secondaryChardevs() []string {
 func (c *Chain) protect(ctx context.Context, o Options) error {
 	uri := "unix:" + filepath.Join(c.dir, "mig")
 	if o.OverTCP {
-		uri = fmt.Sprintf("tcp:%s:%d", lab.NodeBIPv4, portState)
+		uri = fmt.Sprintf("tcp:%s:%d", lab.HostBIPv4, portState)
 	}
 	if err := c.connectDisks(ctx); err != nil {
 		return fmt.Errorf("replicate the disks: %w", err)
@@ -246,7 +246,7 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 // there are.
 func (c *Chain) TakeOver(ctx context.Context) error {
 	m := c.Secondary.Monitor()
-	if len(c.lab.UnformattedDisks(lab.NodeB)) > 0 {
+	if len(c.lab.UnformattedDisks(lab.HostB)) > 0 {
 		if err := m.Run(ctx, "nbd-server-stop", nil, nil); err != nil {
 			return fmt.Errorf("take over with QEMU's COLO: %w", err)
 		}
@@ -272,14 +272,14 @@ func (c *Chain) Close() error {
 			errs = append(errs, qemu.Kill(ctx), qemu.Close())
 		}
 	}
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		_ = c.lab.In(node, func() error {
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		_ = c.lab.In(host, func() error {
 			if _, err := net.InterfaceByName(tap); err == nil {
-				errs = append(errs, c.lab.Command(ctx, node, "ip", "link", "del", tap).Run())
+				errs = append(errs, c.lab.Command(ctx, host, "ip", "link", "del", tap).Run())
 			}
 			return nil
 		})
-		errs = append(errs, os.RemoveAll(c.runDir(node)))
+		errs = append(errs, os.RemoveAll(c.runDir(host)))
 	}
 	return errors.Join(append(errs, os.RemoveAll(c.dir))...)
 }

@@ -31,7 +31,7 @@ func (c *Chain) prepareDisks(ctx context.Context, node string) (args []string, e
 	for i, d := range c.lab.UnformattedDisks(node) {
 		top, child := nameNode("quorum", i), nameNode("image", i)
 		graph := []object{openImage(child, d.Format, d.Image)}
-		if node == lab.NodeB {
+		if node == lab.HostB {
 			size, err := config.ParseSize(d.Size)
 			if err != nil {
 				return nil, err
@@ -65,8 +65,8 @@ func (c *Chain) prepareDisks(ctx context.Context, node string) (args []string, e
 // connectDisks makes the secondary's images further children of the primary's quorums.
 func (c *Chain) connectDisks(ctx context.Context) error {
 	primary, secondary := c.Primary.Monitor(), c.Secondary.Monitor()
-	host, port := lab.NodeBIPv4, strconv.Itoa(portDisks)
-	for i := range c.lab.UnformattedDisks(lab.NodeB) {
+	host, port := lab.HostBIPv4, strconv.Itoa(portDisks)
+	for i := range c.lab.UnformattedDisks(lab.HostB) {
 		if i == 0 {
 			if err := secondary.Run(ctx, "nbd-server-start", object{"addr": object{"type": "inet", "data": object{"host": host, "port": port}}}, nil); err != nil {
 				return err

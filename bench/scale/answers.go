@@ -159,8 +159,8 @@ func (s *subject) readDaemonCPU(t *rig.TB) (primary, both time.Duration) {
 	}
 	st, err := s.lab.Status(t.Context())
 	t.Must(err)
-	for node, cpu := range s.readDaemons(t) {
-		if both += cpu.Total; node == st.Speaker {
+	for host, cpu := range s.readDaemons(t) {
+		if both += cpu.Total; host == st.Speaker {
 			primary = cpu.Total
 		}
 	}
@@ -170,10 +170,10 @@ func (s *subject) readDaemonCPU(t *rig.TB) (primary, both time.Duration) {
 // readDaemons returns what each host's daemon has used.
 func (s *subject) readDaemons(t *rig.TB) map[string]rig.CPU {
 	all := map[string]rig.CPU{}
-	for _, node := range lab.Nodes {
-		pid, err := s.lab.Daemon(node)
+	for _, host := range lab.Hosts {
+		pid, err := s.lab.Daemon(host)
 		t.Must(err)
-		all[node], err = rig.ProcessCPU(pid)
+		all[host], err = rig.ProcessCPU(pid)
 		t.Must(err)
 	}
 	return all

@@ -44,9 +44,9 @@ func fillDisk(size int64) func(*rig.TB, *session, string) {
 		t.Must(err)
 		t.Cleanup(func() { os.RemoveAll(own) })
 		s.lab.Disk = sizeText(size)
-		s.lab.Images = map[string]string{lab.NodeA: filepath.Join(own, "a.raw"), lab.NodeB: filepath.Join(own, "b.raw")}
-		t.Must(os.Rename(image, s.lab.Images[lab.NodeA]))
-		t.Cleanup(func() { _ = os.Rename(s.lab.Images[lab.NodeA], image) }) // or else it is made again
+		s.lab.Images = map[string]string{lab.HostA: filepath.Join(own, "a.raw"), lab.HostB: filepath.Join(own, "b.raw")}
+		t.Must(os.Rename(image, s.lab.Images[lab.HostA]))
+		t.Cleanup(func() { _ = os.Rename(s.lab.Images[lab.HostA], image) }) // or else it is made again
 	}
 }
 
@@ -116,21 +116,21 @@ func (s *subject) measureResync(t *rig.TB, add addFunc, change func(*lab.Status)
 	s.awaitProtected(t, 0)
 	t.Must(s.lab.Files().Write(t.Context(), f, diskChange, 0))
 	s.openWindow(t)
-	for _, node := range lab.Nodes {
-		t.Must(dropCache(s.lab.DiskImage(node)))
+	for _, host := range lab.Hosts {
+		t.Must(dropCache(s.lab.DiskImage(host)))
 	}
 	before, p := s.awaitProtected(t, 0), rig.StartProbe(t, s.lab)
 	usage := map[string]map[int]usage{}
-	for _, node := range lab.Nodes {
-		usage[node] = nodeUsage(s.lab, node)
+	for _, host := range lab.Hosts {
+		usage[host] = hostUsage(s.lab, host)
 	}
 	began := time.Now()
 	t.Must(change(before))
 	s.awaitProtected(t, before.Generation)
 	took := time.Since(began)
 	var read []int64
-	for _, node := range lab.Nodes {
-		read = append(read, readSince(usage[node], nodeUsage(s.lab, node)))
+	for _, host := range lab.Hosts {
+		read = append(read, readSince(usage[host], hostUsage(s.lab, host)))
 	}
 	add(readMiB, float64(slices.Max(read))/mib)
 	add(unprotectedS, took.Seconds())
@@ -158,9 +158,9 @@ func readUsage(pid int) usage {
 	return usage{int(field("status", "PPid")), field("io", "read_bytes")}
 }
 
-func nodeUsage(l *lab.Lab, node string) map[int]usage {
+func hostUsage(l *lab.Lab, host string) map[int]usage {
 	all := map[int]usage{}
-	for _, pid := range l.PIDs(node) {
+	for _, pid := range l.PIDs(host) {
 		all[pid] = readUsage(pid)
 	}
 	return all

@@ -108,8 +108,8 @@ func wakeUpRow() row {
 		before, began := s.readDaemons(t), time.Now()
 		t.Must(bounded.Sleep(t.Context(), 2*time.Second))
 		most := math.Inf(-1)
-		for node, after := range s.readDaemons(t) {
-			most = max(most, float64(after.Switches)-float64(before[node].Switches))
+		for host, after := range s.readDaemons(t) {
+			most = max(most, float64(after.Switches)-float64(before[host].Switches))
 		}
 		add(wakeUps, most/time.Since(began).Seconds())
 		w.close()
@@ -174,7 +174,7 @@ func firstCopyRow() row {
 // busyLossRow loses the primary's host while eight connections echo small and large messages.
 func busyLossRow() row {
 	const connections, around = 8, time.Second
-	title := lossTitle(smallMemory, 0, lab.KillNode) + ", busy"
+	title := lossTitle(smallMemory, 0, lab.KillHost) + ", busy"
 	return row{"host-loss", recoveryTable, title, time.Minute, func(t *rig.TB, s *subject, add addFunc) {
 		s.isSpent = true
 		var probes []*rig.Probe
@@ -185,7 +185,7 @@ func busyLossRow() row {
 		t.Must(bounded.Sleep(t.Context(), around))
 		w.close()
 		began := time.Now()
-		_, err := s.lab.Fault(t.Context(), lab.KillNode, s.awaitProtected(t, 0).Speaker)
+		_, err := s.lab.Fault(t.Context(), lab.KillHost, s.awaitProtected(t, 0).Speaker)
 		t.Must(err)
 		t.Must(bounded.Sleep(t.Context(), around))
 		var all []rig.Exchange

@@ -77,7 +77,7 @@ func plan(quick bool) (all []session) {
 	fourDisks := vm(smallMemory, plain.rows[1])
 	fourDisks.rows[0].name, fourDisks.rows[0].title, fourDisks.lab.MoreDisks = "differing-4-disks", fourDisksTitle, makeDisks(4, largeDisk)
 	single, sudden, synced := vm(gib, singleRows(z)...), vm(gib, suddenRow()), vm(gib, syncedRow(z))
-	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillQEMU), lossRow(smallMemory, 0, lab.KillNode))
+	small := vm(smallMemory, lossRow(smallMemory, 0, lab.KillQEMU), lossRow(smallMemory, 0, lab.KillHost))
 	large := vm(z.largeMemory, lossRow(z.largeMemory, 0, lab.KillQEMU))
 	addPeerLoss := func(memory, used int64, fault string, rounds int) {
 		s := vm(memory, peerLossRow(memory, used, fault))
@@ -94,7 +94,7 @@ func plan(quick bool) (all []session) {
 	add(disk, 1, usualRounds, current)
 	add(used, 1, 1, current)
 	addPeerLoss(smallMemory, 0, lab.KillQEMU, usualRounds)
-	addPeerLoss(smallMemory, 0, lab.KillNode, usualRounds)
+	addPeerLoss(smallMemory, 0, lab.KillHost, usualRounds)
 	addPeerLoss(z.largeMemory, 0, lab.KillQEMU, 1)
 	addPeerLoss(2*gib, z.usedMemory, lab.KillQEMU, 1)
 	add(answers, 1, usualRounds, current)

@@ -23,7 +23,7 @@ func lossTitle(memory, used int64, fault string) string {
 	if used > 0 {
 		title += ", " + sizeWords(used) + " used"
 	}
-	if fault == lab.KillNode {
+	if fault == lab.KillHost {
 		title += ", host lost"
 	}
 	return title
@@ -34,7 +34,7 @@ func lossTitle(memory, used int64, fault string) string {
 func lossRow(memory, used int64, fault string) row {
 	name := "loss-large"
 	switch {
-	case fault == lab.KillNode:
+	case fault == lab.KillHost:
 		name = "loss-host"
 	case used > 0:
 		name = "loss-used"
@@ -55,7 +55,7 @@ func lossRow(memory, used int64, fault string) row {
 		_, err := s.lab.Fault(t.Context(), fault, before.Speaker)
 		t.Must(err)
 		lost := time.Now()
-		if fault == lab.KillNode {
+		if fault == lab.KillHost {
 			s.awaitTakeover(t, before)
 			_, err := s.lab.Fault(t.Context(), lab.Heal, "")
 			t.Must(err)
@@ -78,7 +78,7 @@ func lossRow(memory, used int64, fault string) row {
 // watchNewConnections starts a client that opens connections, if the fault is a host's loss. Call
 // finish after the takeover. It records that client's longest wait.
 func (s *subject) watchNewConnections(t *rig.TB, add addFunc, fault string) (finish func()) {
-	if fault != lab.KillNode {
+	if fault != lab.KillHost {
 		return func() {}
 	}
 	p := rig.StartConnectingProbe(t, s.lab)
@@ -124,9 +124,9 @@ func (s *subject) measurePeerTakeover(t *rig.TB, add addFunc, fault string) floa
 // gets the order when colod would know: at once, or after the heartbeat timeout.
 func (s *subject) loseChainPrimary(t *rig.TB, fault string) {
 	detected := time.Now().Add(detection)
-	_, err := s.lab.Fault(t.Context(), fault, lab.NodeA)
+	_, err := s.lab.Fault(t.Context(), fault, lab.HostA)
 	t.Must(err)
-	if fault == lab.KillNode {
+	if fault == lab.KillHost {
 		t.Must(bounded.Sleep(t.Context(), time.Until(detected)))
 	}
 	t.Must(s.chain.TakeOver(t.Context()))

@@ -50,7 +50,7 @@ func (r *runner) boot(t *rig.TB, s session) *subject {
 	opt.Program, opt.Defaults = r.programs.current, s.system.isColod()
 	opt.Bare, opt.Native = s.system.isQEMU(), s.system == native
 	if s.system == base {
-		opt.Releases = map[string]string{lab.NodeA: r.programs.base, lab.NodeB: r.programs.base}
+		opt.Releases = map[string]string{lab.HostA: r.programs.base, lab.HostB: r.programs.base}
 	}
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
@@ -74,7 +74,7 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 	t.Must(err)
 	o := qemucolo.Options{Memory: int64(memory), SMP: opt.SMP, OverTCP: true}
 	if opt.Disk != "" {
-		o.Disk = s.lab.DiskImage(lab.NodeA)
+		o.Disk = s.lab.DiskImage(lab.HostA)
 	}
 	var p *rig.Probe
 	var began time.Time
@@ -98,7 +98,7 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 // wireBytes is what has crossed the wire between the hosts, in both directions. The kernel counts
 // it, so the figure does not depend on what a system says of itself.
 func (s *subject) wireBytes(t *rig.TB) (n uint64) {
-	t.Must(s.lab.In(lab.NodeA, func() error {
+	t.Must(s.lab.In(lab.HostA, func() error {
 		link, err := netlink.LinkByName("repl0")
 		if err == nil {
 			n = link.Attrs().Statistics.TxBytes + link.Attrs().Statistics.RxBytes

@@ -122,9 +122,9 @@ var recoveryTable = &table{
 	},
 	columns: []figure{takeoverWaitMS, newConnectionMS, longestWaitMS, unprotectedS, residentMiB},
 	floors: []lineFloor{
-		{lossTitle(smallMemory, 0, lab.KillNode), takeoverWaitMS, milliseconds(detection) - 50}, // the last heartbeat may be 50 ms old
+		{lossTitle(smallMemory, 0, lab.KillHost), takeoverWaitMS, milliseconds(detection) - 50}, // the last heartbeat may be 50 ms old
 		// A new connection may begin another 50 ms after the loss.
-		{lossTitle(smallMemory, 0, lab.KillNode), newConnectionMS, milliseconds(detection) - 100},
+		{lossTitle(smallMemory, 0, lab.KillHost), newConnectionMS, milliseconds(detection) - 100},
 		{lossTitle(2*gib, fullSizes.usedMemory, lab.KillQEMU), unprotectedS, 8 * float64(fullSizes.usedMemory) / 1e9},
 	},
 	goals: func(g goalSetter) {
@@ -133,7 +133,7 @@ var recoveryTable = &table{
 			large := rowTitle(lossTitle(fullSizes.largeMemory, 0, lab.KillQEMU), smp)
 			g.ratioAtMost(large+": longest wait, of that with "+small, large, longestWaitMS, rowTitle(small, smp), 2)
 			g.atMost(large, residentMiB, 1024)
-			hostLost := rowTitle(lossTitle(smallMemory, 0, lab.KillNode), smp)
+			hostLost := rowTitle(lossTitle(smallMemory, 0, lab.KillHost), smp)
 			g.atMost(hostLost, takeoverWaitMS, 320)
 			g.atMost(hostLost, newConnectionMS, 320)
 		}

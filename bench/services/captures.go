@@ -60,12 +60,12 @@ func captureLoads(t *rig.TB, o rig.Options) {
 	t.Logf("the files go to %s", dir)
 	g := bootGuest(t, lab.Options{Program: vmlab.Program(t)}, makeDisk(t), lockstep)
 	primary := g.awaitProtected(t, 0).Speaker
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
+	for _, host := range []string{lab.HostA, lab.HostB} {
 		file := filepath.Join(dir, "secondary.pcap")
-		if node == primary {
+		if host == primary {
 			file = filepath.Join(dir, "primary.pcap")
 		}
-		t.Start(g.Command(t.Context(), node, "tcpdump", "-i", "vm0", "-p", "-U", "-B", "32768", "-Z", "root", "-w", file))
+		t.Start(g.Command(t.Context(), host, "tcpdump", "-i", "vm0", "-p", "-U", "-B", "32768", "-Z", "root", "-w", file))
 	}
 	time.Sleep(time.Second) // until tcpdump listens
 

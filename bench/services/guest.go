@@ -145,11 +145,11 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 
 // findProcessor returns the thread that runs the primary's processor, or the unprotected VM's.
 func (g *guest) findProcessor(t *rig.TB) processor {
-	node := lab.NodeA
+	host := lab.HostA
 	if g.isProtected() {
-		node = g.awaitProtected(t, 0).Speaker
+		host = g.awaitProtected(t, 0).Speaker
 	}
-	pid, err := g.FindQEMU(node)
+	pid, err := g.FindQEMU(host)
 	t.Must(err)
 	p, err := findBusiestThread(pid)
 	t.Must(err)

@@ -108,7 +108,7 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 				if i > 0 {
 					system = base + " " + name
 				}
-				boot(system, map[string]string{lab.NodeA: old, lab.NodeB: old})
+				boot(system, map[string]string{lab.HostA: old, lab.HostB: old})
 			}
 		}
 		r.measureInTurns(t, guests)

@@ -75,7 +75,7 @@ func Up(t *rig.TB, opt lab.Options) (*lab.Lab, error) {
 	if !opt.Native {
 		return l, nil
 	}
-	pid, err := l.FindQEMU(lab.NodeA)
+	pid, err := l.FindQEMU(lab.HostA)
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func TestTakesOffer(t *testing.T) {
 	a, err := certs.LoadAuthority(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key"))
 	must.OK(t, err)
 	old := shown()
-	time.Sleep(time.Until(old.NotAfter.Add(time.Second - certs.DefaultNodeValidity))) // ends are whole seconds
+	time.Sleep(time.Until(old.NotAfter.Add(time.Second - certs.DefaultHostValidity))) // ends are whole seconds
 	next, err := a.Renew(old)
 	must.OK(t, err)
 	_, err = client.Put(t.Context(), setup.OfferKey(old), string(next.Raw))

@@ -167,7 +167,7 @@ func TestTwoGroups(t *testing.T) {
 	if _, err := a.Swap(t.Context(), witness.Record{}, record(1)); err != nil {
 		t.Fatal(err)
 	}
-	must.OK(t, errors.Join(a.RegisterNode(t.Context(), registry.Node{Name: "b"}), a.Ready(t.Context(), "guest1")))
+	must.OK(t, errors.Join(a.RegisterHost(t.Context(), registry.Node{Name: "b"}), a.Ready(t.Context(), "guest1")))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // silence and a refusal are the same here
 	defer cancel()
 	if got, err := two.witness(t, r1.Endpoint()).Get(ctx, "guest1"); err == nil {

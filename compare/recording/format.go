@@ -46,7 +46,7 @@ const (
 
 // Header says what a recording is of.
 type Header struct {
-	Node       string      `json:"node"`
+	Host       string      `json:"node"`
 	Pair       string      `json:"pair"`
 	Started    time.Time   `json:"started"`
 	Mono       int64       `json:"mono"` // the engine's clock at the beginning, ns

@@ -20,7 +20,7 @@ type GuestSize struct {
 
 // Differences returns one sentence for each size of the VM (memory, processors) that differs from
 // the configuration of the given host.
-func (s *GuestSize) Differences(node string) []string {
+func (s *GuestSize) Differences(host string) []string {
 	if s == nil {
 		return nil
 	}
@@ -42,10 +42,10 @@ func (s *GuestSize) Differences(node string) []string {
 		switch {
 		case v.next != v.has:
 			all = append(all, fmt.Sprintf("the VM has %s %s, and gets %s when host %s starts it the next time, as the configuration there says",
-				v.text(v.has), v.what, v.text(v.next), node))
+				v.text(v.has), v.what, v.text(v.next), host))
 		case v.config != v.has:
 			all = append(all, fmt.Sprintf("the VM has %s %s, and keeps this when host %s starts it, although the configuration there says %s",
-				v.text(v.has), v.what, node, v.text(v.config)))
+				v.text(v.has), v.what, host, v.text(v.config)))
 		}
 	}
 	return all

@@ -410,10 +410,10 @@ func absolute(dir string, paths ...*string) {
 }
 
 // Peers returns the names of the VM's hosts other than the given host, in the order of the list.
-func (p *Pair) Peers(node string) []string {
+func (p *Pair) Peers(host string) []string {
 	var names []string
 	for _, n := range p.Nodes {
-		if n.Name != node {
+		if n.Name != host {
 			names = append(names, n.Name)
 		}
 	}
@@ -439,7 +439,7 @@ func (n PairNode) Addresses() []string {
 }
 
 // First reports whether the given host becomes the primary of a new VM.
-func (p *Pair) First(node string) bool { return len(p.Nodes) > 0 && p.Nodes[0].Name == node }
+func (p *Pair) First(host string) bool { return len(p.Nodes) > 0 && p.Nodes[0].Name == host }
 
 // HardwareAddr returns the card's MAC address. The configuration must have been checked.
 func (n *Network) HardwareAddr() net.HardwareAddr {

@@ -191,8 +191,8 @@ func TestEtcd(t *testing.T) {
 	}
 }
 
-// TestSeveralNodes: a VM may list more than two hosts, with several paths.
-func TestSeveralNodes(t *testing.T) {
+// TestSeveralHosts: a VM may list more than two hosts, with several paths.
+func TestSeveralHosts(t *testing.T) {
 	three := strings.Replace(good, `{name: a, address: "198.51.100.1:7420"}`, `{name: a, address: "198.51.100.1:7420", paths: ["203.0.113.1:7421"]}, {name: c, address: "198.51.100.3:7420"}`, 1)
 	c, err := Parse("x.yaml", []byte(three))
 	must.OK(t, err)

@@ -15,13 +15,13 @@ tls: {ca: ca.pem, cert: a.pem, key: a.key}
 arbiter: {etcd: {endpoints: ['https://198.51.100.3:2379']}}
 pairs:
 `
-	const nodes = `    nodes: [{name: a, address: "198.51.100.1:7420", paths: ["203.0.113.1:7421"]}, {name: b, address: "198.51.100.2:7420"}]
+	const hosts = `    nodes: [{name: a, address: "198.51.100.1:7420", paths: ["203.0.113.1:7421"]}, {name: b, address: "198.51.100.2:7420"}]
 `
 	for _, entry := range []string{
-		"  - name: '007'\n" + nodes + `    network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56", vlan: 100}
+		"  - name: '007'\n" + hosts + `    network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56", vlan: 100}
     vm: {memory: 256M}
 `,
-		"  - name: web1\n" + nodes + `    networks:
+		"  - name: web1\n" + hosts + `    networks:
       - {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56", pci: "03.0", vlan: [10, 20-29, 5 untagged]}
       - {bridge: br1, tap: vm1, mac: "52:54:00:12:34:57", model: e1000e, isolated: true}
     vm:

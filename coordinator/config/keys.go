@@ -216,9 +216,9 @@ func (p *Pair) FindProblems() []string {
 // FindProblems checks the host's keys below the given keys as [Check] does. Each problem is a line
 // that begins with its key.
 func (c *Config) FindProblems(below ...string) []string {
-	node := *c
-	node.Pairs, node.API = nil, API{Listen: c.API.Listen}
-	_, d := parse(c.File, []byte(strings.Join(formatKeys(reflect.ValueOf(node)), "\n")))
+	host := *c
+	host.Pairs, host.API = nil, API{Listen: c.API.Listen}
+	_, d := parse(c.File, []byte(strings.Join(formatKeys(reflect.ValueOf(host)), "\n")))
 	return slices.DeleteFunc(formatProblems(d, func(key string) string { return key }), func(line string) bool {
 		return !slices.ContainsFunc(below, func(key string) bool { return strings.HasPrefix(line, key) })
 	})

@@ -52,17 +52,17 @@ func (m *Mail) Used() bool { return len(m.To) > 0 }
 func (w *Webhook) Used() bool { return w.URL != "" }
 
 // Sender returns the address from which the given host sends mail.
-func (m *Mail) Sender(node string) string {
+func (m *Mail) Sender(host string) string {
 	switch {
 	case m.From != "":
 		return m.From
 	case strings.Contains(m.User, "@"): // many servers accept no other sender
 		return m.User
-	case strings.Contains(node, "."):
-		return "colod@" + node
-	}
-	if host, err := os.Hostname(); err == nil && ValidNodeName(host) {
+	case strings.Contains(host, "."):
 		return "colod@" + host
+	}
+	if hostname, err := os.Hostname(); err == nil && ValidNodeName(hostname) {
+		return "colod@" + hostname
 	}
 	return "colod@localhost"
 }

@@ -35,9 +35,9 @@ func TestRoom(t *testing.T) {
 	}
 }
 
-// TestRoomOfAnotherNode: what is passed on to a host is the same there. The key is left out while
+// TestRoomOfAnotherHost: what is passed on to a host is the same there. The key is left out while
 // it has its default.
-func TestRoomOfAnotherNode(t *testing.T) {
+func TestRoomOfAnotherHost(t *testing.T) {
 	for _, text := range []string{"auto", "0M", "64M"} {
 		r, err := ParseRoom(text)
 		must.OK(t, err)

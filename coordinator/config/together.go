@@ -30,7 +30,7 @@ func (ck checker) beat(h Heartbeat) {
 
 // ownAddresses warns if two hosts have the same address. A host would then only ever reach itself.
 func (ck checker) ownAddresses(c *Config) {
-	type first struct{ key, node string }
+	type first struct{ key, host string }
 	seen := map[string]first{}
 	for i := range c.Pairs {
 		for j, n := range c.Pairs[i].Nodes {
@@ -47,8 +47,8 @@ func (ck checker) ownAddresses(c *Config) {
 					host = ip.String()
 				}
 				at := strings.ToLower(net.JoinHostPort(host, port))
-				if f, dup := seen[at]; dup && f.node != n.Name {
-					ck.warn(key, fmt.Sprintf("%q is also the address of host %q (%s)", addr, f.node, f.key), fmt.Sprintf("write the address of host %q", n.Name))
+				if f, dup := seen[at]; dup && f.host != n.Name {
+					ck.warn(key, fmt.Sprintf("%q is also the address of host %q (%s)", addr, f.host, f.key), fmt.Sprintf("write the address of host %q", n.Name))
 				} else if !dup {
 					seen[at] = first{key, n.Name}
 				}
@@ -61,8 +61,8 @@ func (ck checker) ownAddresses(c *Config) {
 // each other by these addresses.
 func (ck checker) reachable(c *Config) {
 	for i := range c.Pairs {
-		nodes := c.Pairs[i].Nodes
-		for j, n := range nodes {
+		hosts := c.Pairs[i].Nodes
+		for j, n := range hosts {
 			host, _, err := net.SplitHostPort(n.Address)
 			if err != nil {
 				continue
@@ -74,7 +74,7 @@ func (ck checker) reachable(c *Config) {
 				ck.warn(key, fmt.Sprintf("%q stands for every address of a host, and leads other hosts nowhere", n.Address), cure)
 			case ip.IsMulticast() || ip.Equal(net.IPv4bcast):
 				ck.warn(key, fmt.Sprintf("%q is the address of a group, not of a host", n.Address), cure)
-			case hostOf(n.Address) == localhost && hasRemoteHost(nodes):
+			case hostOf(n.Address) == localhost && hasRemoteHost(hosts):
 				ck.warn(key, fmt.Sprintf("%q leads every host to itself", n.Address), cure)
 			}
 		}
@@ -83,8 +83,8 @@ func (ck checker) reachable(c *Config) {
 
 // hasRemoteHost reports whether one of the hosts has an address that is neither loopback nor
 // unspecified, and so may be another machine.
-func hasRemoteHost(nodes []PairNode) bool {
-	return slices.ContainsFunc(nodes, func(n PairNode) bool {
+func hasRemoteHost(hosts []PairNode) bool {
+	return slices.ContainsFunc(hosts, func(n PairNode) bool {
 		h := hostOf(n.Address)
 		ip := net.ParseIP(h)
 		return h != "" && h != localhost && !ip.IsUnspecified()

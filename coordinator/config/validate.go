@@ -23,7 +23,7 @@ import (
 
 // Bounds of what one colod serves.
 const (
-	maxNodes = 16 // hosts of a VM
+	maxHosts = 16 // hosts of a VM
 	maxPaths = 7  // paths of a host, besides its address
 )
 
@@ -79,7 +79,7 @@ func (c checker) has(key string) bool {
 // between keys. Keys that already have a problem are left alone.
 func validate(c *Config, d *decoder) {
 	ck := checker{d}
-	ck.node("node", c.Node)
+	ck.host("node", c.Node)
 	ck.address("listen", c.Listen)
 	for _, p := range []struct{ key, path string }{{"state_dir", c.StateDir}, {"run_dir", c.RunDir}} {
 		if !filepath.IsAbs(p.path) {
@@ -116,7 +116,7 @@ func validate(c *Config, d *decoder) {
 // ValidNodeName reports whether a host can have this name.
 func ValidNodeName(name string) bool { return certs.ValidName(name) }
 
-func (ck checker) node(key, name string) {
+func (ck checker) host(key, name string) {
 	switch {
 	case !ck.has(key):
 	case !ValidNodeName(name):
@@ -267,7 +267,7 @@ func (ck checker) pairs(c *Config) {
 			}
 			names[p.Name] = i
 		}
-		ck.pairNodes(c, p, key)
+		ck.pairHosts(c, p, key)
 		ck.cards(p, key, devices, macs)
 		ck.vm(p, key)
 		ck.disks(p, key+".disks", images)
@@ -277,14 +277,14 @@ func (ck checker) pairs(c *Config) {
 		ck.timing(p, key)
 		ck.fencing(&p.Fencing, key+".fencing")
 	}
-	ck.sameNodes(c)
+	ck.sameHosts(c)
 }
 
-// sameNodes checks that a host has the same addresses wherever it is listed.
-func (ck checker) sameNodes(c *Config) {
+// sameHosts checks that a host has the same addresses wherever it is listed.
+func (ck checker) sameHosts(c *Config) {
 	type first struct {
 		key  string
-		node PairNode
+		host PairNode
 	}
 	seen := map[string]first{}
 	for i := range c.Pairs {
@@ -295,29 +295,29 @@ func (ck checker) sameNodes(c *Config) {
 			case n.Name == "":
 			case !again:
 				seen[n.Name] = first{key, n}
-			case f.node.Address != n.Address:
-				ck.bad(key+".address", fmt.Sprintf("%q is not what %s.address says of host %q: %q", n.Address, f.key, n.Name, f.node.Address), "write the same address in both places")
-			case !slices.Equal(f.node.Paths, n.Paths):
-				ck.bad(key+".paths", fmt.Sprintf("host %q has %s here, and %s in %s.paths", n.Name, termsafe.List(n.Paths), termsafe.List(f.node.Paths), f.key), "write the same list in both places")
+			case f.host.Address != n.Address:
+				ck.bad(key+".address", fmt.Sprintf("%q is not what %s.address says of host %q: %q", n.Address, f.key, n.Name, f.host.Address), "write the same address in both places")
+			case !slices.Equal(f.host.Paths, n.Paths):
+				ck.bad(key+".paths", fmt.Sprintf("host %q has %s here, and %s in %s.paths", n.Name, termsafe.List(n.Paths), termsafe.List(f.host.Paths), f.key), "write the same list in both places")
 			}
 		}
 	}
 }
 
-func (ck checker) pairNodes(c *Config, p *Pair, key string) {
+func (ck checker) pairHosts(c *Config, p *Pair, key string) {
 	nk := key + ".nodes"
 	if !ck.has(nk) {
 		return
 	}
 	// A description from a backup or another host may list only one host, after colod host remove.
 	isLastHost := len(p.Nodes) == 1 && c.Node == ""
-	if len(p.Nodes) < 2 && !isLastHost || len(p.Nodes) > maxNodes {
-		ck.bad(nk, fmt.Sprintf("%d hosts are listed", len(p.Nodes)), fmt.Sprintf("list the hosts of the VM, 2 to %d", maxNodes))
+	if len(p.Nodes) < 2 && !isLastHost || len(p.Nodes) > maxHosts {
+		ck.bad(nk, fmt.Sprintf("%d hosts are listed", len(p.Nodes)), fmt.Sprintf("list the hosts of the VM, 2 to %d", maxHosts))
 	}
 	seen := map[string]bool{}
 	for j, n := range p.Nodes {
 		k := fmt.Sprintf("%s[%d]", nk, j)
-		ck.node(k+".name", n.Name)
+		ck.host(k+".name", n.Name)
 		ck.address(k+".address", n.Address)
 		for l, path := range n.Paths {
 			pk := fmt.Sprintf("%s.paths[%d]", k, l)

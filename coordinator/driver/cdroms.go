@@ -14,7 +14,7 @@ func (d *Driver) excuseCDs(from string, p *pair.Prepare) (difference string) {
 	if len(p.CDSamples) == 0 || statedir.ReadWorking(d.stateDir, d.cfg.Name).Values == nil {
 		return ""
 	}
-	difference = machine.OtherCDROM(d.cfg, p, d.node, from)
+	difference = machine.OtherCDROM(d.cfg, p, d.host, from)
 	p.CDSamples = nil
 	return difference
 }
@@ -23,7 +23,7 @@ func (d *Driver) excuseCDs(from string, p *pair.Prepare) (difference string) {
 // not. It begins to fetch missing images, so that a later request for a secondary succeeds. fetches
 // reports that such a fetch is under way.
 func (d *Driver) checkCDs(from string, p *pair.Prepare) (why string, fetches bool) {
-	why = machine.OtherCDROM(d.cfg, p, d.node, from)
+	why = machine.OtherCDROM(d.cfg, p, d.host, from)
 	if why == "" {
 		return "", false
 	}
@@ -38,5 +38,5 @@ func (d *Driver) checkCDs(from string, p *pair.Prepare) (why string, fetches boo
 	if status == "" {
 		return why + "; if the file was replaced there while the VM ran, also run colod reboot for the VM", false
 	}
-	return "host " + d.node + ": " + status, fetches
+	return "host " + d.host + ": " + status, fetches
 }

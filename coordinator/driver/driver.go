@@ -14,7 +14,7 @@
 //   - path.go steers the data path, which holds and releases the VM's output.
 //   - witness.go reads and changes the ownership record at the witness.
 //   - checkpoint_*.go time the checkpoints. checkpoint_early.go says how these files relate.
-//   - nodes.go chooses the host of a new secondary.
+//   - hosts.go chooses the host of a new secondary.
 //   - ask.go takes requests, view.go reports the status, and rest.go ends the driver.
 package driver
 
@@ -79,7 +79,7 @@ type Driver struct {
 	// with the keys that change while the driver runs.
 	cfg      *config.Pair
 	entry    site.LiveEntry
-	node     string // the name of this host
+	host     string // the name of this host
 	domain   string // the host's failure domain
 	dir      string // the VM's directory for files of its running QEMU
 	state    string // the VM's directory for files that must survive a reboot
@@ -170,16 +170,16 @@ const (
 
 // Options are the arguments of New.
 type Options struct {
-	Pair     *config.Pair
-	Node     *config.Config
-	Platform platform.Platform
-	Witness  witness.Witness
-	Identity *certs.Identity
-	Network  Network
-	Boot     uint64 // number of this run of colod
-	Log      zerolog.Logger
-	Publish  func(e api.Event, routine bool)
-	Audit    *audit.Log
+	Pair       *config.Pair
+	HostConfig *config.Config
+	Platform   platform.Platform
+	Witness    witness.Witness
+	Identity   *certs.Identity
+	Network    Network
+	Boot       uint64 // number of this run of colod
+	Log        zerolog.Logger
+	Publish    func(e api.Event, routine bool)
+	Audit      *audit.Log
 	// Supervision watches the VM and its driver. If it is nil, nothing does.
 	Supervision *supervise.Supervisor
 	// Outside says that hosts which the VM's entry does not list, such as spares, can be found.
@@ -194,9 +194,9 @@ type Options struct {
 
 // New opens the VM's network devices and starts the driver. The pair machine gets its first event.
 func New(o Options) (*Driver, error) {
-	cfg, self, plat := o.Pair, o.Node, o.Platform
+	cfg, self, plat := o.Pair, o.HostConfig, o.Platform
 	d := &Driver{
-		cfg: cfg, node: self.Node, dir: platform.VMDir(self.RunDir, cfg.Name), domain: self.Domain,
+		cfg: cfg, host: self.Node, dir: platform.VMDir(self.RunDir, cfg.Name), domain: self.Domain,
 		state:    filepath.Join(self.StateDir, "pairs", cfg.Name),
 		stateDir: self.StateDir,
 		platform: plat, witness: o.Witness, witnessLimit: self.Arbiter.Limit(), network: o.Network, audit: o.Audit,
@@ -212,7 +212,7 @@ func New(o Options) (*Driver, error) {
 	d.stats.Init()
 	d.cards = cards.NewCards(plat, cfg, d.log, d.onProxy)
 	d.data = d.cards.Data()
-	d.Peers = Peers{post: d.post, ifUp: o.Network.IfUp, announce: d.data.Announce, names: cfg.Peers(d.node)}
+	d.Peers = Peers{post: d.post, ifUp: o.Network.IfUp, announce: d.data.Announce, names: cfg.Peers(d.host)}
 	saved := readHistory(d.historyPath(), d.log)
 	d.openDisks(saved)
 	start := d.openParts(o)
@@ -220,9 +220,9 @@ func New(o Options) (*Driver, error) {
 		d.cancel()
 		return nil, err
 	}
-	d.Reports.open(reportsOptions{Node: self, Pair: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
+	d.Reports.open(reportsOptions{HostConfig: self, Pair: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
 	d.loop.machine = pair.New(fillSettings(pair.Config{
-		Pair: cfg.Name, Self: d.node, Peers: cfg.Peers(d.node), First: cfg.First(d.node), Outside: o.Outside,
+		Pair: cfg.Name, Self: d.host, Peers: cfg.Peers(d.host), First: cfg.First(d.host), Outside: o.Outside,
 		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))
@@ -364,7 +364,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Choose:
 		d.choose(a, d.loop.now()+factsWait)
 	case pair.Fence:
-		d.watchers.Go(func() { d.post(pair.FencedNode{Op: a.Op, Err: d.fence(a.Node)}) })
+		d.watchers.Go(func() { d.post(pair.FencedHost{Op: a.Op, Err: d.fence(a.Host)}) })
 	case pair.Maintained:
 		d.notes.Maintain(a)
 	case pair.Wished:
@@ -571,11 +571,11 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		needs.Machine, needs.Accel = cmp.Or(p.Machine, needs.Machine), cmp.Or(p.Accel, needs.Accel)
 		why, fetches := d.checkCDs(from, &p)
 		if no := d.reserveMemory(needs); len(no) > 0 {
-			why, fetches = "host "+d.node+" has no room for the secondary: "+strings.Join(no, "; "), false
+			why, fetches = "host "+d.host+" has no room for the secondary: "+strings.Join(no, "; "), false
 		}
 		if why == "" {
 			if err := hostRoom.Reserve(&d.reserved, cmp.Or(machine.Resized(d.cfg, disks), d.cfg), p.Data); err != nil {
-				why = "host " + d.node + " has no room for the secondary: " + err.Error()
+				why = "host " + d.host + " has no room for the secondary: " + err.Error()
 			}
 		}
 		if why != "" {

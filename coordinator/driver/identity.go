@@ -73,10 +73,10 @@ func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 		d.log.Error().Err(err).Msg("until colod is restarted, it may not tell this host from another machine of its name")
 	}
 	if id == "" { // without an ID, the host would keep no history
-		id = cmp.Or(saved.FindInstallation(d.node), strconv.FormatUint(rand.Uint64(), 36))
+		id = cmp.Or(saved.FindInstallation(d.host), strconv.FormatUint(rand.Uint64(), 36))
 	}
 	t := identity.New(identity.Options{
-		Pair: d.cfg.Name, Self: identity.Machine{Name: d.node, Installation: id}, Run: rand.Uint64()>>16 | 1,
+		Pair: d.cfg.Name, Self: identity.Machine{Name: d.host, Installation: id}, Run: rand.Uint64()>>16 | 1,
 		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: statedir.LocateInstallation(d.stateDir),
 		LacksWrites: func() bool { return d.Sessions.disks().LacksWrites() },
 	})
@@ -158,12 +158,12 @@ func (d *Driver) explainOneCopy() string {
 	// holders are the hosts from whose disks the VM could start without a loss.
 	var holders []string
 	if m.Loses() == "" {
-		holders = append(holders, d.node)
+		holders = append(holders, d.host)
 	}
 	for _, name := range m.Peers() {
 		switch s := m.PeerStatus(name); {
 		// A listed host has sent no status, or a host still has a QEMU.
-		case s == nil && slices.Contains(d.Config().Peers(d.node), name), s != nil && s.HasQEMU:
+		case s == nil && slices.Contains(d.Config().Peers(d.host), name), s != nil && s.HasQEMU:
 			return "" // which disks that host has is not known
 		// That host reports nothing against its images.
 		case s != nil && s.Images == "":

@@ -16,7 +16,7 @@ func TestUnreadableInstallationKeepsTheHistory(t *testing.T) {
 	d.awaitState("solo", "speaker")
 	var before *identity.Report
 	d.loop.call(func() { before = d.history.Report() })
-	next := &Driver{stateDir: t.TempDir(), node: d.node, cfg: d.cfg, log: d.Driver.log}
+	next := &Driver{stateDir: t.TempDir(), host: d.host, cfg: d.cfg, log: d.Driver.log}
 	next.disks.Disks = d.disks.Disks
 	// root cannot read it either
 	must.OK(t, os.Mkdir(statedir.LocateInstallation(next.stateDir), 0o700))

@@ -99,7 +99,7 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	if s.Guest != d.sizes.Fingerprint() {
 		return nil, errors.New("the VM's configuration describes a different machine than the snapshot does")
 	}
-	if why := machine.OtherCDROM(d.cfg, &s.Prepare, d.node, "of the snapshot"); why != "" {
+	if why := machine.OtherCDROM(d.cfg, &s.Prepare, d.host, "of the snapshot"); why != "" {
 		return nil, errors.New(why)
 	}
 	own := d.network.Own()
@@ -108,7 +108,7 @@ func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
 	n := s.Needs
 	n.Memory, n.SMP, n.Listed, n.Env, n.File = 0, 0, nil, nil, ""
 	if no := placement.Check(n, own); len(no) > 0 {
-		return nil, fmt.Errorf("host %s: %s", d.node, strings.Join(no, "; "))
+		return nil, fmt.Errorf("host %s: %s", d.host, strings.Join(no, "; "))
 	}
 	return m, nil
 }

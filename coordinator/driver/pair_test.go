@@ -112,7 +112,7 @@ func (p *testPair) start(name string) *testSide {
 	}
 	made := make(chan struct{})
 	s.Driver, err = New(Options{
-		Pair: &cfg.Pairs[0], Node: cfg, Platform: plat, Witness: p.witness, Identity: id, Network: s, Boot: p.boots,
+		Pair: &cfg.Pairs[0], HostConfig: cfg, Platform: plat, Witness: p.witness, Identity: id, Network: s, Boot: p.boots,
 		Log: zerolog.New(&s.log), Publish: func(api.Event, bool) {},
 		Audit:      audit.Open(filepath.Join(cfg.StateDir, "audit.log"), name, zerolog.Nop()),
 		VMIdentity: func() *vmid.VMIdentity { return nil }, IsNightly: func() bool { return false },

@@ -31,11 +31,11 @@ import (
 func (d *Driver) openParts(o Options) pair.Start {
 	save := func(job func()) { d.workers.disk.do(job) }
 	d.sizes = machine.OpenSizes(machine.SizesOptions{
-		Pair: d.cfg, Node: d.node, StateDir: d.stateDir, Log: d.log, Save: save, Disks: d.disks.Sizes,
+		Pair: d.cfg, Host: d.host, StateDir: d.stateDir, Log: d.log, Save: save, Disks: d.disks.Sizes,
 		Changed: func() { d.loop.box.post(func() { d.sizes.Tell(d.say) }) },
 	})
 	d.Custody = custody.New(custody.Options{
-		Pair: d.cfg, Node: d.node, Dir: d.state, StateDir: d.stateDir, VMDir: d.dir, Host: d.platform, Cards: d.cards, Log: d.log,
+		Pair: d.cfg, Host: d.host, Dir: d.state, StateDir: d.stateDir, VMDir: d.dir, Adopter: d.platform, Cards: d.cards, Log: d.log,
 		QEMU: d.QEMU, Size: d.sizes.Next, Disks: d.disks.Layout, Record: d.LastRecord, Primary: d.speaking.Load, Ask: d.Ask,
 	})
 	attachable := func() console.QEMU {
@@ -59,7 +59,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 		card.IsWaitingForDisk = d.excuseSilence
 	}
 	d.Crashes = crash.New(crash.Options{
-		Pair: d.cfg.Name, Node: d.node, Dir: filepath.Join(d.state, "crashes"), Screen: d.cfg.VM.Screen, Log: d.log,
+		Pair: d.cfg.Name, Host: d.host, Dir: filepath.Join(d.state, "crashes"), Screen: d.cfg.VM.Screen, Log: d.log,
 		Boots:   func() uint64 { return d.supervision.Guest.Boots.Load() + d.revived.Load() },
 		Console: func(limit int64) ([]byte, error) { return console.End(d.dir, limit) },
 	})

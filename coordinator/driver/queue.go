@@ -17,7 +17,7 @@ import (
 // need a new secondary, their copies take turns on the network, and yield to other traffic.
 //
 // Terms and names from other files:
-//   - pair.Choose asks the driver to choose the host of a new secondary (nodes.go). In the state
+//   - pair.Choose asks the driver to choose the host of a new secondary (hosts.go). In the state
 //     Syncing, the VM is being copied there: first its disks, then its memory.
 //   - A session (type protection) is the time in which one primary and one secondary belong
 //     together (sessions.go).

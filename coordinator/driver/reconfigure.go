@@ -28,10 +28,10 @@ func (d *Driver) Reconfigure(ctx context.Context, p *config.Pair) error {
 		d.loop.machine.SetIntervals(d.cadence.Reconfigure(p))
 		d.entry.Store(p) // after the cadence, because this restarts the cadence's sampler
 		d.step(pair.Tick{Now: d.loop.now()})
-		d.step(pair.Reconfigured(fillSettings(pair.Config{Self: d.node, Peers: p.Peers(d.node), First: p.First(d.node)}, p)))
+		d.step(pair.Reconfigured(fillSettings(pair.Config{Self: d.host, Peers: p.Peers(d.host), First: p.First(d.host)}, p)))
 	})
 	if err == nil {
-		for _, name := range p.Peers(d.node) {
+		for _, name := range p.Peers(d.host) {
 			d.Peers.Meet(name)
 		}
 	}

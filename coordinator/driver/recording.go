@@ -34,7 +34,7 @@ func (r *Reports) Record(ctx context.Context, mac string, length time.Duration, 
 	defer cancel()
 	var rec *recording.Writer
 	err = l.Observe(octx, func(cfg compare.Config, state []byte, mono, real int64) compare.Observer {
-		rec = recording.NewWriter(recording.Header{Node: r.Node.Node, Pair: r.Pair.Name}, cfg, state, mono, real)
+		rec = recording.NewWriter(recording.Header{Host: r.HostConfig.Node, Pair: r.Pair.Name}, cfg, state, mono, real)
 		return rec
 	})
 	if err != nil {

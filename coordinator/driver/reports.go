@@ -23,10 +23,10 @@ import (
 
 // reportsOptions are what Reports needs from the VM's driver.
 type reportsOptions struct {
-	Node  *config.Config
-	Pair  *config.Pair
-	Cards *cards.Cards // the VM's network cards
-	Log   zerolog.Logger
+	HostConfig *config.Config
+	Pair       *config.Pair
+	Cards      *cards.Cards // the VM's network cards
+	Log        zerolog.Logger
 	// Present returns the VM's configuration with the settings that have been changed since the
 	// start.
 	Present func() *config.Pair
@@ -53,15 +53,15 @@ type Reports struct {
 func (r *Reports) open(o reportsOptions) {
 	r.reportsOptions = o
 	r.Tolerances.Init(o.Pair.Tolerances)
-	r.Dir = filepath.Join(o.Node.StateDir, "reports", o.Pair.Name)
-	r.Payload = report.Payload(o.Node.Reports.Payload)
+	r.Dir = filepath.Join(o.HostConfig.StateDir, "reports", o.Pair.Name)
+	r.Payload = report.Payload(o.HostConfig.Reports.Payload)
 	r.startCollector()
 }
 
 func (r *Reports) startCollector() {
-	o, c := r.reportsOptions, &r.Node.Reports
+	o, c := r.reportsOptions, &r.HostConfig.Reports
 	collector, err := report.NewCollector(report.Options{
-		Dir: r.Dir, Node: o.Node.Node, Pair: o.Pair.Name, Payload: r.Payload,
+		Dir: r.Dir, Host: o.HostConfig.Node, Pair: o.Pair.Name, Payload: r.Payload,
 		Limits: report.Limits{MaxSize: c.MaxSize.Bytes(), MaxAge: c.MaxAge.D()}, Rate: float64(c.Rate),
 		Context: c.ContextBytes, Tolerances: func() []compare.Tolerance { return o.Present().Compared() },
 		Failed: func(err error) { o.Log.Warn().Err(err).Msg("write a report") },

@@ -52,7 +52,7 @@ func (t *teller) tell(f timeline.Fact, reason string) {
 	d := t.d
 	d.log.Info().Msg(reason)
 	now, state := time.Now(), d.loop.machine.State().String()
-	f.VM, f.Host = d.cfg.Name, d.node
+	f.VM, f.Host = d.cfg.Name, d.host
 	d.network.Record(now, f)
 	d.publish(api.Event{
 		Time: now, Pair: d.cfg.Name, From: state, State: state, Role: d.loop.machine.Role().String(),
@@ -64,7 +64,7 @@ func (t *teller) tell(f timeline.Fact, reason string) {
 func (t *teller) open(d *Driver) {
 	t.d = d
 	d.ctx = timeline.Attach(d.ctx, func(f timeline.Fact, raw string) { d.loop.box.post(func() { t.tell(f, raw) }) })
-	t.narrator.VM, t.narrator.Self, t.narrator.HasLeft = d.cfg.Name, d.node, d.network.HasLeft
+	t.narrator.VM, t.narrator.Self, t.narrator.HasLeft = d.cfg.Name, d.host, d.network.HasLeft
 }
 
 // narrate writes the sentences for a step of the pair machine. It runs before the step's actions,

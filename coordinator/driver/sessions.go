@@ -143,8 +143,8 @@ func (s *Sessions) cut(name string) {
 
 // Leave closes those of the session's connections to a host that use a failed network path. over
 // reports whether a connection uses that path.
-func (s *Sessions) Leave(node string, over func(local, remote net.Addr) bool) {
-	if now := s.shared.Load(); now != nil && now.With == node {
+func (s *Sessions) Leave(host string, over func(local, remote net.Addr) bool) {
+	if now := s.shared.Load(); now != nil && now.With == host {
 		now.Leave(over)
 	}
 }

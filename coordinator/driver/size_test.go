@@ -19,11 +19,11 @@ func TestSizeFollows(t *testing.T) {
 	configure := func(s machine.Size) {
 		p.change = func(c *config.Pair) { *c = *machine.WithSize(c, s) }
 	}
-	has := func(when string, want machine.Size, nodes ...string) {
+	has := func(when string, want machine.Size, hosts ...string) {
 		t.Helper()
-		for _, node := range nodes {
-			if memory, cpus, _ := p.QEMU(node).Size(t.Context()); memory != want.Memory || cpus != want.SMP {
-				t.Fatalf("%s: the VM of node %s has %d MiB and %d processors, want %d and %d", when, node, memory/m, cpus, want.Memory/m, want.SMP)
+		for _, host := range hosts {
+			if memory, cpus, _ := p.QEMU(host).Size(t.Context()); memory != want.Memory || cpus != want.SMP {
+				t.Fatalf("%s: the VM of node %s has %d MiB and %d processors, want %d and %d", when, host, memory/m, cpus, want.Memory/m, want.SMP)
 			}
 		}
 	}
@@ -97,11 +97,11 @@ func TestPluggedProcessors(t *testing.T) {
 	}
 }
 
-// TestSizeReachesEveryNode: of three hosts, the one without a copy of the VM also remembers its
+// TestSizeReachesEveryHost: of three hosts, the one without a copy of the VM also remembers its
 // size.
-func TestSizeReachesEveryNode(t *testing.T) {
+func TestSizeReachesEveryHost(t *testing.T) {
 	p := newTestPair(t)
-	p.Nodes = []string{"a", "b", "c"}
+	p.HostNames = []string{"a", "b", "c"}
 	p.change = func(c *config.Pair) { c.VM.Memory = 128 << 20 }
 	a := p.start("a")
 	a.awaitState("solo", "speaker")

@@ -21,7 +21,7 @@ func (d *Driver) chooseTraits(cfg *config.Pair) hardware.Traits {
 	if !machine.TakesAgentPort(cfg) {
 		return traits
 	}
-	older := d.network.FindHostWithoutAgentPort(d.Config().Peers(d.node))
+	older := d.network.FindHostWithoutAgentPort(d.Config().Peers(d.host))
 	if traits.AgentPort = older == ""; !traits.AgentPort {
 		d.log.Info().Str("peer", older).Msg("the VM gets no port for the guest agent, because this other host has an older colod, or has not connected yet; colod reboot adds the port later")
 	}

@@ -26,9 +26,9 @@ func (v *view) explainLostPrimary() string {
 }
 
 // down reports whether a host is one of the VM's other hosts, and is not connected.
-func (v *view) down(node string) bool {
+func (v *view) down(host string) bool {
 	for i := range v.peers {
-		if v.peers[i].Node == node {
+		if v.peers[i].Node == host {
 			return !v.peers[i].Up
 		}
 	}

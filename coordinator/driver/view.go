@@ -182,10 +182,10 @@ func (d *Driver) FindWork() (changes, copies bool) {
 
 // HasPart reports whether another host has a part in the VM. That is so if the VM's entry lists the
 // host, or if the host has a copy of the VM or is getting one.
-func (d *Driver) HasPart(node string) bool {
+func (d *Driver) HasPart(host string) bool {
 	v, _ := d.views.pair.ask()
-	return node == v.record.Primary || node == v.record.Secondary || node == v.peer.Node ||
-		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == node })
+	return host == v.record.Primary || host == v.record.Secondary || host == v.peer.Node ||
+		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == host })
 }
 
 // Strangers returns the VM's connected hosts that use another witness than this host does.
@@ -225,10 +225,10 @@ const recentCheckpoints = 8
 func (d *Driver) Status() (api.PairStatus, bool) {
 	v, loopSilentSince := d.views.pair.ask()
 	if d.loop.hasEnded() {
-		return api.PairStatus{Pair: d.cfg.Name, Node: d.node}, false
+		return api.PairStatus{Pair: d.cfg.Name, Node: d.host}, false
 	}
 	st := api.PairStatus{
-		Pair: d.cfg.Name, Node: d.node, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
+		Pair: d.cfg.Name, Node: d.host, Mode: d.cadence.Mode(), Peer: v.peer, Peers: append([]api.Peer{}, slices.Clone(v.peers)...),
 		State: v.state.String(), Role: v.role.String(), Reason: v.reason, Since: api.Moment(v.since), Paused: v.paused, Halted: v.halted, Screen: d.cfg.VM.Screen,
 		Generation: v.record.Generation, Speaker: v.record.Primary, Standby: v.record.Secondary, Unreachable: d.clients.Problem(),
 		GraceMS: d.Config().VM.Grace.D().Milliseconds(), Killed: v.killed, Cause: string(v.cause),
@@ -276,7 +276,7 @@ func (d *Driver) Status() (api.PairStatus, bool) {
 			st.Reason += "; its start has failed: " + p.Failure
 		}
 	}
-	if st.Speaker == d.node || st.StoppedOn == d.node {
+	if st.Speaker == d.host || st.StoppedOn == d.host {
 		st.BackupOverdue = d.backups.Age.ExplainOverdue()
 	}
 	d.stats.Fill(&st)

@@ -95,7 +95,7 @@ func (w *wisher) update(change func(*restart.Progress)) {
 func (d *Driver) StoreWish(ctx context.Context, x restart.Wish, may func(*pair.Machine) error) (refused error) {
 	w, now := &d.wisher, time.Now()
 	// The revision must exceed that of the present wish, even if this host's clock is behind.
-	x.Rev, x.Host, x.Generation = max(d.ReadWish().Wish.Rev+1, uint64(now.UnixMilli())), d.node, d.LastRecord().Generation
+	x.Rev, x.Host, x.Generation = max(d.ReadWish().Wish.Rev+1, uint64(now.UnixMilli())), d.host, d.LastRecord().Generation
 	// The error is ignored, because a disk that hangs must not prevent a restart.
 	_ = d.workers.disk.queue(func() { w.write(keptWish{x, now}) }).await(d.witnessLimit)
 	var err error

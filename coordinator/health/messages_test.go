@@ -12,8 +12,8 @@ import (
 )
 
 func TestDescribeGuest(t *testing.T) {
-	view := func(node, role, state string) registry.View {
-		return registry.View{Node: node, Role: role, State: state, Protected: state == "protected"}
+	view := func(host, role, state string) registry.View {
+		return registry.View{Node: host, Role: role, State: state, Protected: state == "protected"}
 	}
 	for name, c := range map[string]struct {
 		st     api.PairStatus

@@ -35,7 +35,7 @@ const (
 // snapshot of metrics. It supplies the certificates' expiry, and may be nil. trends are the
 // findings of the host's alerts.Evaluator.
 func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, trends []alerts.Finding) *verdict.Verdict {
-	s := metrics.Snapshot{Node: st.Node, Parts: st.Supervision}
+	s := metrics.Snapshot{Host: st.Node, Parts: st.Supervision}
 	if sample != nil {
 		s.CertExpires, s.EtcdExpires, s.TokenExpires = sample.CertExpires, sample.EtcdExpires, sample.TokenExpires
 	}

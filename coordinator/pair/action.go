@@ -164,10 +164,10 @@ type (
 		Only        bool
 	}
 	// Fence runs the configured command that makes sure that a host can send no more output; result
-	// FencedNode. It may take long.
+	// FencedHost. It may take long.
 	Fence struct {
 		Op   uint64
-		Node string
+		Host string
 	}
 	// Maintained asks the driver to store the state of maintenance over a restart of colod. After
 	// the next Start, the driver gives it back as an Ask with OpMaintenance. No result.

@@ -161,7 +161,7 @@ func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
 func TestCheckpointWaitsForASlowDisk(t *testing.T) {
 	s := newStory(t)
 	s.play("config a IdleInterval=10s", "protected", "hold a FindMoment")
-	a := s.node("a")
+	a := s.host("a")
 	first := a.m.ckpt.n
 	for range 100 {
 		s.step(a, Moment{IsDiskSlow: true})

@@ -13,7 +13,7 @@ type fields map[string]any
 // receive gives a host a message of its session from another host. A cause of "" is left out.
 func (s *story) receive(to, from, kind, cause string, f fields) {
 	s.t.Helper()
-	if f["session"] = s.node(to).m.Session(); cause != "" {
+	if f["session"] = s.host(to).m.Session(); cause != "" {
 		f["cause"] = cause
 	}
 	body, err := json.Marshal(f)
@@ -24,7 +24,7 @@ func (s *story) receive(to, from, kind, cause string, f fields) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.step(s.node(to), Received{From: from, Msg: msg})
+	s.step(s.host(to), Received{From: from, Msg: msg})
 }
 
 // wording is a cause and a sentence from another host, and whether the two mean the cause that a
@@ -49,7 +49,7 @@ func TestSlowPartIsToldByItsCause(t *testing.T) {
 		for _, w := range listWordings("slow-part", `the image "/srv/it is too slow" does not answer`) {
 			s := newStory(t)
 			s.play(lines...)
-			a := s.node("a").m
+			a := s.host("a").m
 			session := a.Session()
 			s.receive("a", "b", "colo-broken", w.cause, fields{"reason": w.text, "hung": true})
 			if s.play("settle"); (a.State() == state && a.Session() == session) != w.isMeant {
@@ -63,7 +63,7 @@ func TestRefusedImageIsToldByItsCause(t *testing.T) {
 	for _, w := range listWordings("must-keep-image", CannotKeep) {
 		s := newStory(t)
 		s.play("start a", "start b", "hold b LaunchQEMU", "pass 1s")
-		a := s.node("a").m
+		a := s.host("a").m
 		s.receive("a", "b", "refused", w.cause, fields{"reason": w.text})
 		for wait := 0; wait < 60 && a.State() != Syncing; wait++ {
 			s.play("pass 1s")
@@ -81,11 +81,11 @@ func TestDrainedRefusalIsToldByItsCause(t *testing.T) {
 		s := newStory(t)
 		s.play("protected", "hold b ReadRecord", "event a QEMUHung Slow=true", "settle")
 		s.receive("a", "b", "refused", w.cause, fields{"reason": w.text})
-		a := s.node("a").m
+		a := s.host("a").m
 		if waits := a.State() == Protected && a.remedy.offer.fault != noFault; waits != w.isMeant {
 			t.Errorf("%s: the primary is %v, and waits for an answer: %v", w.name, a.State(), waits)
 		}
-		if s.play("go b", "pass 2s"); w.isMeant && s.node("b").m.Role() != Primary {
+		if s.play("go b", "pass 2s"); w.isMeant && s.host("b").m.Role() != Primary {
 			t.Errorf("%s: the VM stays with its hung QEMU: %s", w.name, a.Reason())
 		}
 	}
@@ -96,7 +96,7 @@ func TestDrainedHostIsToldByItsCause(t *testing.T) {
 		s := newStory(t)
 		s.play("start a", "settle", "event a PeerUp Peer=b")
 		s.receive("a", "b", "status", w.cause, fields{"boot": 1, "state": "standby", "role": "none", "reason": w.text})
-		a := s.node("a").m
+		a := s.host("a").m
 		if _, copies := a.FindWork(); copies == w.isMeant || (a.peers.explainNotReady("b") == ExplainDrained("b")) != w.isMeant {
 			t.Errorf("%s: a copy is expected: %v; %s", w.name, copies, a.peers.explainNotReady("b"))
 		}
@@ -109,7 +109,7 @@ func TestStartFailureIsNotToldByWords(t *testing.T) {
 	s.play("protected", "hold b Speak")
 	s.receive("b", "a", "vm-died", "", fields{"reason": CannotStart})
 	s.play("settle")
-	b := s.node("b").m
+	b := s.host("b").m
 	if changes, _ := b.FindWork(); b.State() != Promoting || !changes {
 		t.Errorf("b is %v, and changes roles: %v", b.State(), changes)
 	}
@@ -119,11 +119,11 @@ func TestStartFailureIsNotToldByWords(t *testing.T) {
 func TestOutputIsNotToldByWords(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "hold b Speak", "event a QEMUDied", "settle")
-	b := s.node("b")
-	if b.m.promoting.rival.node != "a" {
+	b := s.host("b")
+	if b.m.promoting.rival.host != "a" {
 		t.Fatalf("b is %v, and would not give way at all", b.m.State())
 	}
-	if s.step(b, Speaking{Op: b.m.path.opening, Err: "QEMU on this host has not left COLO"}); b.m.promoting.rival.node != "" {
+	if s.step(b, Speaking{Op: b.m.path.opening, Err: "QEMU on this host has not left COLO"}); b.m.promoting.rival.host != "" {
 		t.Error("b may still give way")
 	}
 }
@@ -132,7 +132,7 @@ func TestUnknownResultIsToldByItsCause(t *testing.T) {
 	for _, w := range listWordings("result-unknown", "host c is lost; "+ResultUnknown) {
 		s := newStory(t)
 		s.play("protected")
-		b := s.node("b")
+		b := s.host("b")
 		s.step(b, Ask{ID: 7, Op: OpPause})
 		s.receive("b", "a", "reply", w.cause, fields{"op": OpPause, "err": w.text})
 		if got, want := b.todo[len(b.todo)-1], (Answer{ID: 7, Err: w.text, IsResultUnknown: w.isMeant}); got != want {
@@ -144,7 +144,7 @@ func TestUnknownResultIsToldByItsCause(t *testing.T) {
 func TestFailedStartHasItsCause(t *testing.T) {
 	for launch, want := range map[Cause]Cause{"": CauseStartFailed, CauseOther: CauseStartFailed, CauseUnusableImage: CauseUnusableImage} {
 		s := newStory(t)
-		a := s.node("a")
+		a := s.host("a")
 		a.launchCause = launch
 		if s.play("fail a LaunchQEMU no", "start a", "settle"); a.m.Cause() != want {
 			t.Errorf("after a launch with the cause %q, the cause is %q", launch, a.m.Cause())

@@ -67,8 +67,8 @@ func (m *Machine) retryChoiceLater(why string) {
 
 // handleReadyHost handles a host that has become ready to run a secondary. If the last attempt has
 // failed, the wait for the next attempt ends, unless protection has failed with this very host.
-func (m *Machine) handleReadyHost(node string) {
-	if m.state == Unprotected && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, node) {
+func (m *Machine) handleReadyHost(host string) {
+	if m.state == Unprotected && m.choice.none && m.choice.op == 0 && !slices.Contains(m.choice.failed, host) {
 		m.choice.none = false
 		m.clock.clear(timerRetry)
 	}
@@ -81,8 +81,8 @@ const repairTime = 10 * time.Second
 // handleRestartedHost handles a restart of colod on another host, as after an operator has repaired
 // what kept the secondary from running there. That host's failure is forgotten, so it need not wait
 // for the next attempt.
-func (m *Machine) handleRestartedHost(node string) {
+func (m *Machine) handleRestartedHost(host string) {
 	if m.state == Unprotected && m.clock.now-m.unprotectedAt >= repairTime {
-		m.choice.forgive(node)
+		m.choice.forgive(host)
 	}
 }

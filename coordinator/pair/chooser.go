@@ -72,20 +72,20 @@ func (c *chooser) describe() Choose {
 }
 
 // demote remembers that protection failed with the host, so that it is tried after all others.
-func (c *chooser) demote(node string) {
-	c.forgive(node)
-	c.failed = append(c.failed, node)
+func (c *chooser) demote(host string) {
+	c.forgive(host)
+	c.failed = append(c.failed, host)
 }
 
 // forgive forgets that protection failed with the host.
-func (c *chooser) forgive(node string) {
-	c.failed = slices.DeleteFunc(c.failed, func(n string) bool { return n == node })
+func (c *chooser) forgive(host string) {
+	c.failed = slices.DeleteFunc(c.failed, func(n string) bool { return n == host })
 }
 
 // backoff returns the wait before the next attempt to protect the VM, which doubles with each
 // failure. how is the way in which this host became the only primary.
 func (c *chooser) backoff(how How) time.Duration {
-	isUntried := func(node string) bool { return !slices.Contains(c.failed, node) }
+	isUntried := func(host string) bool { return !slices.Contains(c.failed, host) }
 	// A slow secondary is left out for its whole rest, unless another host is ready to be tried.
 	if rest := c.restsUntil - c.clock.now; rest > 0 && !slices.ContainsFunc(c.peers.listReady(), isUntried) {
 		return rest
@@ -113,5 +113,5 @@ const settleSteps = 5
 // areAllReady reports whether some host could run a secondary, and every connected host could.
 func (c *chooser) areAllReady() bool {
 	ready := c.peers.listReady()
-	return len(ready) > 0 && !slices.ContainsFunc(c.peers.order, func(node string) bool { return c.peers.isUp(node) && !slices.Contains(ready, node) })
+	return len(ready) > 0 && !slices.ContainsFunc(c.peers.order, func(host string) bool { return c.peers.isUp(host) && !slices.Contains(ready, host) })
 }

@@ -49,7 +49,7 @@ type claim struct {
 	how    How    // how to open the data path once the record is won
 	reason string // goes into the record
 
-	node     string // the other host; "" = none
+	host     string // the other host; "" = none
 	session  string // the session that was under way; "" = none
 	isWaived bool   // the other host has promised not to take over
 	asked    bool   // the other host was asked for its waiver
@@ -92,7 +92,7 @@ func (m *Machine) toClaiming(c claim, reason string) {
 	}
 	// If the secondary is being given up, a broken stream is only the effect of that.
 	reason, c.asked = cmp.Or(m.remedy.dropWhy, reason), m.remedy.hasAsked
-	c.reason, c.node, c.session = reason, m.Partner(), m.session
+	c.reason, c.host, c.session = reason, m.Partner(), m.session
 	m.claiming.claim = c
 	m.claiming.rival = m.claiming.findRival()
 	if role == Primary && m.session != "" {
@@ -139,7 +139,7 @@ func (st *claimingState) handleQEMULoss(why string) {
 	m := st.m
 	switch {
 	case st.waits:
-		m.peers.send(st.node, PeerQEMUDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
+		m.peers.send(st.host, PeerQEMUDied{Session: st.session, Generation: m.owner.Record.Generation, Reason: clip(why)})
 		m.toFenced("QEMU on this host is lost: " + why)
 	case m.qemu.id != 0:
 		m.endQEMU()
@@ -197,7 +197,7 @@ func (st *claimingState) handleEvent(ev Event) {
 			return
 		}
 		st.evaluateRecord()
-	case FencedNode:
+	case FencedHost:
 		st.handleFenceResult(ev)
 	case expired:
 		switch ev.t {
@@ -221,11 +221,11 @@ func (st *claimingState) handleEvent(ev Event) {
 			m.graceOver() // a shutdown was under way, and the VM's time for it is over
 		}
 	case PeerDown:
-		if ev.Peer == st.node {
+		if ev.Peer == st.host {
 			st.stopWaiting()
 		}
 	case restarted:
-		if ev.peer == st.node {
+		if ev.peer == st.host {
 			st.stopWaiting()
 		}
 	case QEMUFreed:
@@ -247,14 +247,14 @@ func (st *claimingState) handleEvent(ev Event) {
 				m.toStopped("ended on host "+ev.From+": "+msg.Reason, stopEnd)
 			}
 		case Status:
-			if ev.From == st.node && st.hasWaiver() {
+			if ev.From == st.host && st.hasWaiver() {
 				st.isWaived, st.gaveUp = true, true
 				if st.asked && st.needsWaiver() {
 					st.continueOnWaiver()
 					return
 				}
 			}
-			if st.won && ev.From == st.node && msg.Generation >= m.owner.Record.Generation {
+			if st.won && ev.From == st.host && msg.Generation >= m.owner.Record.Generation {
 				st.gaveUp = true // the other host knows that it has lost the record
 				if !m.owner.MayChange() {
 					st.finish()
@@ -298,7 +298,7 @@ func (st *claimingState) finish() {
 	if st.mustFence() {
 		if st.fencing == 0 {
 			st.fencing = m.out.newOp()
-			m.out.emit(Fence{Op: st.fencing, Node: st.node})
+			m.out.emit(Fence{Op: st.fencing, Host: st.host})
 		}
 		return
 	}
@@ -325,37 +325,37 @@ func (st *claimingState) finish() {
 // canGiveBack reports whether the other host still has the VM that it handed over, while this host
 // has lost its QEMU.
 func (st *claimingState) canGiveBack() bool {
-	s := st.m.peers.lastStatus(st.node)
+	s := st.m.peers.lastStatus(st.host)
 	return st.planned && s != nil && (s.State == Switching || s.State == Idle) && s.HasQEMU && st.m.qemu.id == 0
 }
 
 // giveBack writes the host that handed over back into the record. No output has left this host.
 func (st *claimingState) giveBack(why string) {
-	st.m.swapRecord(witness.Record{Primary: st.node}, ownership.FormatResume(why))
+	st.m.swapRecord(witness.Record{Primary: st.host}, ownership.FormatResume(why))
 }
 
 // mustFence reports whether fencing is configured and the other host may still send output: that
 // host does not answer, and is not known to have given up. A claim with Alone is for a start or for
 // a QEMU that was found, and fences only a host that may have the VM (missing).
 func (st *claimingState) mustFence() bool {
-	return st.m.cfg.Fencing && !st.gaveUp && st.node != "" && (st.how != Alone || st.missing) && !st.m.peers.isUp(st.node)
+	return st.m.cfg.Fencing && !st.gaveUp && st.host != "" && (st.how != Alone || st.missing) && !st.m.peers.isUp(st.host)
 }
 
 // handleFenceResult continues after fencing, or retries if fencing failed and is required.
-func (st *claimingState) handleFenceResult(ev FencedNode) {
+func (st *claimingState) handleFenceResult(ev FencedHost) {
 	m := st.m
 	switch {
 	case ev.Err == "":
 	case m.cfg.FencingRequired:
 		wait := doubled(m.cfg.RetryMin, m.cfg.RetryMax, st.failed)
 		st.failed++
-		m.reason = st.reason + "; host " + st.node + " cannot be fenced: " + ev.Err
+		m.reason = st.reason + "; host " + st.host + " cannot be fenced: " + ev.Err
 		m.out.warn(m.reason + "; the VM's output is blocked, and colod tries again in " + wait.String())
 		m.clock.set(timerRetry, wait)
 		m.sendStatus()
 		return
 	default:
-		m.out.warn("host " + st.node + " cannot be fenced, and the VM continues here anyway (fencing.required is false): " + ev.Err)
+		m.out.warn("host " + st.host + " cannot be fenced, and the VM continues here anyway (fencing.required is false): " + ev.Err)
 	}
 	st.gaveUp = true
 	st.finish()
@@ -368,7 +368,7 @@ func (st *claimingState) overrulesRecord() bool {
 
 // hasWaiver reports whether the secondary has promised not to take over.
 func (st *claimingState) hasWaiver() bool {
-	s := st.m.peers.lastStatus(st.node)
+	s := st.m.peers.lastStatus(st.host)
 	return st.m.role == Primary && s != nil && s.Waived != "" && s.Waived == st.session
 }
 
@@ -386,7 +386,7 @@ func (st *claimingState) seekWaiver() {
 		st.continueOnWaiver()
 		return
 	default:
-		st.asked = m.askForWaiver(st.node, st.session, st.reason, st.asked)
+		st.asked = m.askForWaiver(st.host, st.session, st.reason, st.asked)
 	}
 	m.clock.set(timerWaiver, m.cfg.RecordPoll)
 }
@@ -394,6 +394,6 @@ func (st *claimingState) seekWaiver() {
 // continueOnWaiver lets the VM continue before the record is won, because the secondary has
 // promised not to take over.
 func (st *claimingState) continueOnWaiver() {
-	st.m.out.warn("the witness does not answer, but host " + st.node + " has ended its copy of the VM and cannot take over. The VM continues unprotected, and the ownership record will be written later")
+	st.m.out.warn("the witness does not answer, but host " + st.host + " has ended its copy of the VM and cannot take over. The VM continues unprotected, and the ownership record will be written later")
 	st.m.promoteBeforeRecord(st.stage(), st.how, st.reason)
 }

@@ -93,8 +93,8 @@ func (c *Config) defaults() {
 	}
 }
 
-// firstNode returns the host that is the primary of a new VM.
-func (c *Config) firstNode() string {
+// firstHost returns the host that is the primary of a new VM.
+func (c *Config) firstHost() string {
 	if c.First || len(c.Peers) == 0 {
 		return c.Self
 	}

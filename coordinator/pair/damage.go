@@ -5,12 +5,12 @@ package pair
 // than before, so only an operator moves it there. If the primary is lost, the secondary keeps its
 // copy and waits for that choice. The VM is then out of service, as an unprotected VM would be.
 //
-// m.damage.Node is the host whose images the VM did not run on when the difference was found.
+// m.damage.Host is the host whose images the VM did not run on when the difference was found.
 
 // explainDamage returns why the VM should not be moved to a host: that host's disks differ from the
 // primary's. It returns "" if no difference is known.
-func (m *Machine) explainDamage(node string) string {
-	if m.damage.Node != node || node == "" {
+func (m *Machine) explainDamage(host string) string {
+	if m.damage.Host != host || host == "" {
 		return ""
 	}
 	return "the disks differ, and colod cannot tell which are damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " chooses the primary's"
@@ -68,7 +68,7 @@ func (m *Machine) chooseSecondaryDisks() {
 // describeSecondaryDamage returns how the secondary's disks are damaged, or "". The primary sends
 // this in its status.
 func (m *Machine) describeSecondaryDamage() string {
-	if m.role != Primary || m.damage.Node != m.partner || m.partner == "" {
+	if m.role != Primary || m.damage.Host != m.partner || m.partner == "" {
 		return ""
 	}
 	return clip(m.damage.How)

@@ -8,7 +8,7 @@ import (
 // TestDifferingDisksNeedAnOperator: whatever befalls host a, the VM never continues on the disks of
 // host b by itself. An operator can then choose either host.
 func TestDifferingDisksNeedAnOperator(t *testing.T) {
-	const differ = "Damaged Node=b How=64-KiB-differ"
+	const differ = "Damaged Host=b How=64-KiB-differ"
 	died := []string{"event a QEMUDied", "vm a none", "pass 2s"}
 	for name, c := range map[string]struct {
 		lines   []string
@@ -36,15 +36,15 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 		}
 		for host := range strings.SplitSeq(c.choices, "") {
 			s := play()
-			if reason := s.node(host).m.Reason(); !strings.Contains(reason, "--force on host "+host) {
+			if reason := s.host(host).m.Reason(); !strings.Contains(reason, "--force on host "+host) {
 				t.Errorf("%s: host %s only says %q", name, host, reason)
 			}
 			s.play("event b Ask Op=failover", "event a Ask Op=start", "event b Ask Op=start", "pass 2s")
-			if s.recs[""].Secondary != "b" || !s.node("b").m.HasQEMU() {
+			if s.recs[""].Secondary != "b" || !s.host("b").m.HasQEMU() {
 				t.Errorf("%s: a command without --force has chosen:\n%s", name, s.out.String())
 			}
 			s.play(map[string]string{"a": "event a Ask Op=start Force=true", "b": "event b Ask Op=force"}[host], "pass 5s")
-			if m := s.node(host).m; s.recs[""].Primary != host || m.Role() != Primary || !m.HasQEMU() {
+			if m := s.host(host).m; s.recs[""].Primary != host || m.Role() != Primary || !m.HasQEMU() {
 				t.Errorf("%s: host %s cannot be chosen:\n%s", name, host, s.out.String())
 			}
 		}
@@ -54,16 +54,16 @@ func TestDifferingDisksNeedAnOperator(t *testing.T) {
 // TestChoiceBesideAHungPrimary: a primary that hangs cannot hand the VM over, so the secondary's
 // host takes the choice.
 func TestChoiceBesideAHungPrimary(t *testing.T) {
-	const differ = "Damaged Node=b How=64-KiB-differ"
+	const differ = "Damaged Host=b How=64-KiB-differ"
 	s := newStory(t)
 	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a QEMUHung Slow=true", "pass 1m")
 	if !strings.Contains(s.out.String(), "colod failover g --force on host b") {
 		t.Errorf("nobody is told:\n%s", s.out.String())
 	}
-	if s.play("away b", "event b Ask Op=force", "pass 20s"); s.node("b").m.Role() != Secondary || s.recs[""].Secondary != "b" {
+	if s.play("away b", "event b Ask Op=force", "pass 20s"); s.host("b").m.Role() != Secondary || s.recs[""].Secondary != "b" {
 		t.Errorf("without the witness, host b has left its primary:\n%s", s.out.String())
 	}
-	if s.play("back b", "event b Ask Op=force", "pass 5s"); s.recs[""].Primary != "b" || s.node("a").m.Role() == Primary {
+	if s.play("back b", "event b Ask Op=force", "pass 5s"); s.recs[""].Primary != "b" || s.host("a").m.Role() == Primary {
 		t.Errorf("host b cannot be chosen:\n%s", s.out.String())
 	}
 }
@@ -71,14 +71,14 @@ func TestChoiceBesideAHungPrimary(t *testing.T) {
 // TestOnlyOneChoiceOfDisks: host b was chosen without the witness, so the record still names both
 // hosts. Host a must not boot the VM as well.
 func TestOnlyOneChoiceOfDisks(t *testing.T) {
-	const differ = "Damaged Node=b How=64-KiB-differ"
+	const differ = "Damaged Host=b How=64-KiB-differ"
 	s := newStory(t)
 	s.play("protected", "event a "+differ, "event b "+differ, "settle", "event a QEMUDied", "vm a none", "pass 2s")
 	s.play("away b", "event b Ask Op=force", "pass 20s", "event b Ask Op=force", "pass 2s")
-	if !s.node("b").m.Forced() {
+	if !s.host("b").m.Forced() {
 		t.Fatalf("host b does not serve:\n%s", s.out.String())
 	}
-	if s.play("event a Ask Op=start Force=true", "settle"); s.node("a").m.Role() == Primary {
+	if s.play("event a Ask Op=start Force=true", "settle"); s.host("a").m.Role() == Primary {
 		t.Errorf("both hosts are primary:\n%s", s.out.String())
 	}
 }

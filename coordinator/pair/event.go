@@ -147,9 +147,9 @@ type (
 		// that nothing can be started from them.
 		Restored, Useless bool
 	}
-	// Damaged says that the images of the host Node differ from those of the other host, although
-	// both hosts take every write. How describes the difference. Node is "" if no damage is known.
-	Damaged struct{ Node, How string }
+	// Damaged says that the images of the host Host differ from those of the other host, although
+	// both hosts take every write. How describes the difference. Host is "" if no damage is known.
+	Damaged struct{ Host, How string }
 	// Noted is the result of Inherit.
 	Noted struct {
 		Op  uint64
@@ -427,8 +427,8 @@ type (
 		// HadNoHost says that there was no host to choose from, so that Err names none.
 		HadNoHost bool
 	}
-	// FencedNode is the result of Fence.
-	FencedNode struct {
+	// FencedHost is the result of Fence.
+	FencedHost struct {
 		Op  uint64
 		Err string
 	}
@@ -479,7 +479,7 @@ func (SharedStall) isEvent()   {}
 func (HeldBack) isEvent()      {}
 func (Network) isEvent()       {}
 func (Chosen) isEvent()        {}
-func (FencedNode) isEvent()    {}
+func (FencedHost) isEvent()    {}
 func (COLOExit) isEvent()      {}
 func (QEMUChecked) isEvent()   {}
 func (QEMUFreed) isEvent()     {}

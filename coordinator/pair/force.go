@@ -46,7 +46,7 @@ func (m *Machine) askForce(a Ask) string {
 	case m.state == Claiming && m.claiming.won:
 		// The record is won, so the force only skips the fencing.
 		m.requests.add(a)
-		m.out.warn("forced by an operator: host " + m.claiming.node + " is not fenced")
+		m.out.warn("forced by an operator: host " + m.claiming.host + " is not fenced")
 		m.claiming.gaveUp = true
 		m.claiming.finish()
 		return ""

@@ -193,7 +193,7 @@ func (st *idleState) chooseState() {
 	case !m.owner.Record.Exists() && hasQEMU:
 		m.toFenced("a secondary was found here, but the VM has no ownership record")
 	case !m.owner.Record.Exists():
-		m.toReady("waiting for host " + m.cfg.firstNode() + " to start the VM")
+		m.toReady("waiting for host " + m.cfg.firstHost() + " to start the VM")
 	case hasQEMU && m.owner.RestartedAfterEnd():
 		// The witness's record says that the VM has ended, but the VM was started here since.
 		st.wait = waitCreate

@@ -240,7 +240,7 @@ const (
 	maxReason  = 1024
 	maxGuest   = 128
 	maxToken   = 128
-	maxNode    = 253
+	maxHost    = 253
 	maxCDROMs  = 64
 	maxDisks   = 64
 	maxMemory  = 64 << 40
@@ -378,7 +378,7 @@ func (m Request) check() error {
 	if !slices.Contains(Ops, m.Op) {
 		return fmt.Errorf("operation %q is not known", m.Op)
 	}
-	if m.Role > Secondary || len(m.Target) > maxNode {
+	if m.Role > Secondary || len(m.Target) > maxHost {
 		return fmt.Errorf("role %d or target of %d bytes is out of range", m.Role, len(m.Target))
 	}
 	if m.GraceMS < 0 || m.GraceMS > 3600_000 {

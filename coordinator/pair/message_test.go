@@ -271,7 +271,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	case 41:
 		return VMContinued{Op: m.qemu.resuming, Err: err}
 	case 42:
-		return FencedNode{Op: m.claiming.fencing, Err: err}
+		return FencedHost{Op: m.claiming.fencing, Err: err}
 	case 43:
 		return VMReset{Op: m.qemu.resetting, Err: err}
 	case 44:

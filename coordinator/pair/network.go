@@ -83,12 +83,12 @@ func (m *Machine) moveIfUnreachable() {
 // explainUnreachable returns why the VM should not move to a host: more network cards are lost
 // there than here. It returns "" if nothing is known against the move. override is what an operator
 // types to move the VM anyway.
-func (m *Machine) explainUnreachable(node, override string) string {
-	s := m.peers.lastStatus(node)
+func (m *Machine) explainUnreachable(host, override string) string {
+	s := m.peers.lastStatus(host)
 	if s == nil || !s.NetworkKnown || s.NetworkLost <= m.net.now {
 		return ""
 	}
-	return "clients could not reach the VM on host " + node + ": " + s.NetworkWhy + "; repair its network and wait 10 s, or use " + override
+	return "clients could not reach the VM on host " + host + ": " + s.NetworkWhy + "; repair its network and wait 10 s, or use " + override
 }
 
 // The defaults of Config.NetworkLoss and Config.NetworkBack.

@@ -109,7 +109,7 @@ func (m *Machine) observe(ev Event) bool {
 		m.path.muted = ev.Err == ""
 	case Speaking:
 		return takeResult(&m.path.opening, ev.Op)
-	case FencedNode:
+	case FencedHost:
 		return takeResult(&m.claiming.fencing, ev.Op)
 	case Chosen:
 		return takeResult(&m.choice.op, ev.Op)
@@ -161,7 +161,7 @@ func (m *Machine) observeDisks(ev Event) {
 		}
 	case Damaged:
 		if ev != m.damage {
-			m.damage, m.disks.Differ = ev, ev.Node == m.cfg.Self
+			m.damage, m.disks.Differ = ev, ev.Host == m.cfg.Self
 			m.sendStatus()
 		}
 	case Noted:
@@ -174,19 +174,19 @@ func (m *Machine) observeDisks(ev Event) {
 // observeConnection tracks which hosts are connected, and reports whether the state's handler is to
 // see the event. During a session, the handler sees only the events of the session's other host.
 func (m *Machine) observeConnection(ev Event) bool {
-	var node string
+	var host string
 	switch ev := ev.(type) {
 	case PeerUp:
-		node = ev.Peer
-		m.peers.ensure(node).up = true
-		m.peers.send(node, m.buildStatus())
+		host = ev.Peer
+		m.peers.ensure(host).up = true
+		m.peers.send(host, m.buildStatus())
 	case PeerDown:
-		node = ev.Peer
-		m.peers.markDown(node)
-		m.requests.failForwarded(node, m.role)
+		host = ev.Peer
+		m.peers.markDown(host)
+		m.requests.failForwarded(host, m.role)
 	case restarted:
-		node = ev.peer
-		m.requests.failForwarded(node, m.role)
+		host = ev.peer
+		m.requests.failForwarded(host, m.role)
 	}
-	return m.session == "" || node == m.partner
+	return m.session == "" || host == m.partner
 }

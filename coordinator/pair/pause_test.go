@@ -20,7 +20,7 @@ func TestPauseDuringCopy(t *testing.T) {
 			s.tell(whileCopying)
 			shown := s.tell(lines + "; pass 10s")
 			paused, answered := strings.Index(shown, "a -> PauseVM"), strings.Index(shown, "-> Answer ID=9\n")
-			if paused < 0 || answered < paused || !s.node("a").m.Paused() {
+			if paused < 0 || answered < paused || !s.host("a").m.Paused() {
 				t.Errorf("the guest is not paused before the answer:\n%s", shown)
 			}
 		})

@@ -59,7 +59,7 @@ func (m *Machine) observeMessage(ev Received) bool {
 		if ev.From == m.Partner() && m.role == Secondary && (m.state == Protected || m.state == Checkpointing) {
 			return true
 		}
-		if m.claiming.planned && ev.From == m.claiming.node && (m.state == Claiming || m.state == Promoting || m.state == Unprotected) {
+		if m.claiming.planned && ev.From == m.claiming.host && (m.state == Claiming || m.state == Promoting || m.state == Unprotected) {
 			return false // this host is already carrying that takeover out
 		}
 		m.peers.refuse(ev.From, msg.Session, "host "+m.cfg.Self+" is "+m.state.Word()+": "+m.reason)

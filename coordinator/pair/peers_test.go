@@ -83,8 +83,8 @@ func TestPrepareWithoutWitness(t *testing.T) {
 	}
 }
 
-// TestWishOfAnotherNode: the primary answers the host that has forwarded a request.
-func TestWishOfAnotherNode(t *testing.T) {
+// TestWishOfAnotherHost: the primary answers the host that has forwarded a request.
+func TestWishOfAnotherHost(t *testing.T) {
 	m := newReadyMachine(t)
 	acts := m.Step(Ask{ID: 7, Op: OpMigrate, Target: "c", Role: Primary})
 	want := Request{Op: OpMigrate, Target: "c", Role: Primary}

@@ -295,8 +295,8 @@ func (ps *peerSet) listUnreachable() (names []string) {
 
 // reportedCrash returns how the operating system of the secondary has crashed according to the
 // host's status, or "".
-func (ps *peerSet) reportedCrash(node string) CrashKind {
-	if s := ps.lastStatus(node); s != nil {
+func (ps *peerSet) reportedCrash(host string) CrashKind {
+	if s := ps.lastStatus(host); s != nil {
 		return CrashKind(s.CopyCrashed)
 	}
 	return ""

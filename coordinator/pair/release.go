@@ -33,11 +33,11 @@ import (
 // askRelease handles a request to release the VM. It returns why it cannot, or "".
 func (m *Machine) askRelease(a Ask) string {
 	if m.role != Primary {
-		node := m.owner.Record.Primary
-		if node == "" {
-			node = "the primary's host"
+		host := m.owner.Record.Primary
+		if host == "" {
+			host = "the primary's host"
 		}
-		return "the VM does not run here; release it on host " + node
+		return "the VM does not run here; release it on host " + host
 	}
 	switch {
 	case m.state != Unprotected && m.state != Protected && m.state != Checkpointing:
@@ -144,7 +144,7 @@ func (p *planner) abortRelease(why string) {
 
 // ReleasedOn returns how the reason in the ownership record begins when the VM was released on a
 // host. The VM may still run there without colod.
-func ReleasedOn(node string) string { return ownership.FormatReleased(node) }
+func ReleasedOn(host string) string { return ownership.FormatReleased(host) }
 
 // IsReleased reports whether the ownership record says that the VM was released on its primary's
 // host, where it may still run without colod.

@@ -12,14 +12,14 @@ var hostShutdown = Ask{ID: 5, Op: OpHandover, Within: time.Minute, Grace: 20 * t
 func TestNoHandoverToADroppedSecondary(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "hold a Swap", "event a HeldBack By=disk")
-	s.step(s.node("a"), hostShutdown)
-	if s.play("event a Quit", "go a", "pass 3s"); !s.node("a").m.HasQEMU() && !s.node("b").m.HasQEMU() {
+	s.step(s.host("a"), hostShutdown)
+	if s.play("event a Quit", "go a", "pass 3s"); !s.host("a").m.HasQEMU() && !s.host("b").m.HasQEMU() {
 		t.Error("both copies have ended")
 	}
 
 	s = newStory(t)
 	s.play("protected", "away a", "away b", "hold b Inherit", "event a HeldBack By=disk", "pass 1s")
-	s.step(s.node("a"), hostShutdown)
+	s.step(s.host("a"), hostShutdown)
 	if s.play("pass 45s"); !strings.Contains(s.out.String(), "a -> PowerDown") || strings.Contains(s.out.String(), "a -> EndQEMU") {
 		t.Errorf("the VM is not asked to shut down:\n%s", s.out.String())
 	}
@@ -33,8 +33,8 @@ func TestTakeoverAfterAFailedWrite(t *testing.T) {
 		s := newStory(t)
 		s.play("protected")
 		s.play(lines...)
-		if s.play("pass 2s"); s.node("b").m.Role() != Primary {
-			t.Errorf("%s: the VM stays on the failed disk: %s", name, s.node("a").m.Reason())
+		if s.play("pass 2s"); s.host("b").m.Role() != Primary {
+			t.Errorf("%s: the VM stays on the failed disk: %s", name, s.host("a").m.Reason())
 		}
 	}
 }
@@ -43,10 +43,10 @@ func TestTakeoverAfterAFailedWrite(t *testing.T) {
 func TestWaiverNeedsOneDeletion(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "away a", "away b", "hold b Inherit", "event a HeldBack By=disk", "pass 1s")
-	b := s.node("b")
+	b := s.host("b")
 	s.step(b, Noted{Op: b.m.disks.SaveOp})
-	if s.play("pass 1s"); s.node("a").m.State() != Unprotected {
-		t.Errorf("the primary is %v", s.node("a").m.State())
+	if s.play("pass 1s"); s.host("a").m.State() != Unprotected {
+		t.Errorf("the primary is %v", s.host("a").m.State())
 	}
 }
 
@@ -55,7 +55,7 @@ func TestDismissalEndsWithThePrimary(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "event a Ask Op=maintenance On=true", "settle", "away a", "away b", "hold b Inherit")
 	s.play("event a HeldBack By=disk", "pass 1s", "event a QEMUDied", "settle", "go b", "pass 1s")
-	if !s.node("b").m.HasQEMU() {
+	if !s.host("b").m.HasQEMU() {
 		t.Error("the last copy has ended")
 	}
 }
@@ -65,8 +65,8 @@ func TestOfferComesBeforeADrop(t *testing.T) {
 	for _, line := range []string{"event a HeldBack By=disk", "event a Quit"} {
 		s := newStory(t)
 		s.play("protected", "hold b ReadRecord", "event a QEMUHung", "settle", line, "settle", "go b", "pass 2s")
-		if s.node("b").m.Role() != Primary {
-			t.Errorf("%s: the VM stays on the failed disk: %s", line, s.node("a").m.Reason())
+		if s.host("b").m.Role() != Primary {
+			t.Errorf("%s: the VM stays on the failed disk: %s", line, s.host("a").m.Reason())
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestNoTakeoverInASharedStall(t *testing.T) {
 		s := newStory(t)
 		s.play("protected", "event a SharedStall On=true", "event a Diverged", "settle")
 		s.play(c.lines...)
-		if s.play("pass 2s"); s.node(c.primary).m.Role() != Primary || !s.node(c.primary).m.HasQEMU() {
+		if s.play("pass 2s"); s.host(c.primary).m.Role() != Primary || !s.host(c.primary).m.HasQEMU() {
 			t.Errorf("%s: the VM does not run on host %s:\n%s", name, c.primary, s.out.String())
 		}
 	}

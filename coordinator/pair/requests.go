@@ -160,11 +160,11 @@ func (q *requestQueue) answerTransition(s State, reason string, how How) {
 
 // failForwarded answers the requests that were forwarded to a host that is lost. A secondary keeps
 // those for a failover or switchover, because its takeover fulfils them.
-func (q *requestQueue) failForwarded(node string, role Role) {
+func (q *requestQueue) failForwarded(host string, role Role) {
 	kept := q.pending[:0]
 	for _, a := range q.pending {
-		if a.to == node && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
-			q.replyWithCause(a, "host "+node+" is lost; "+ResultUnknown, CauseResultUnknown)
+		if a.to == host && (role != Secondary || a.Op != OpFailover && a.Op != OpSwitchover) {
+			q.replyWithCause(a, "host "+host+" is lost; "+ResultUnknown, CauseResultUnknown)
 		} else {
 			kept = append(kept, a)
 		}

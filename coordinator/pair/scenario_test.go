@@ -45,7 +45,7 @@ import (
 // Shown are the actions (->) and what comes from the other host (<-). Checkpoint numbers and
 // sessions are the pair machine's; reads of the record by poll are not shown, nor are questions for
 // the run state.
-type storyNode struct {
+type storyHost struct {
 	name         string
 	cfg          Config
 	m            *Machine
@@ -72,7 +72,7 @@ type storyNode struct {
 type story struct {
 	t     *testing.T
 	names []string
-	nodes map[string]*storyNode
+	hosts map[string]*storyHost
 	recs  map[string]witness.Record // by witness
 	saved map[string]witness.Record // by "backup"
 	cut   bool
@@ -82,35 +82,35 @@ type story struct {
 }
 
 type mail struct {
-	from, to *storyNode
+	from, to *storyHost
 	msg      Message
 }
 
 func newStory(t *testing.T) *story {
 	s := &story{t: t, recs: map[string]witness.Record{}}
-	s.setNodes(2)
+	s.setHosts(2)
 	return s
 }
 
-func (s *story) setNodes(count int) {
-	s.names, s.nodes = nil, map[string]*storyNode{}
+func (s *story) setHosts(count int) {
+	s.names, s.hosts = nil, map[string]*storyHost{}
 	for i := range count {
 		s.names = append(s.names, string(rune('a'+i)))
 	}
 	for _, name := range s.names {
-		n := &storyNode{name: name, hold: map[string]bool{}, fail: map[string]string{}}
+		n := &storyHost{name: name, hold: map[string]bool{}, fail: map[string]string{}}
 		n.cfg = Config{Pair: "g", Self: name, First: name == "a", AutoProtect: true, Strict: true, Guest: "x"}
 		for _, o := range s.names {
 			if o != name {
 				n.cfg.Peers = append(n.cfg.Peers, o)
 			}
 		}
-		s.nodes[name] = n
+		s.hosts[name] = n
 	}
 }
 
 // end ends colod on the host.
-func (n *storyNode) end() {
+func (n *storyHost) end() {
 	if n.m != nil {
 		n.last = Newest{Record: n.m.Record(), Witness: n.m.owner.Witness}
 	}
@@ -118,11 +118,11 @@ func (n *storyNode) end() {
 }
 
 // mate is the other host of the session.
-func (s *story) mate(n *storyNode) *storyNode {
-	return s.nodes[n.m.partner]
+func (s *story) mate(n *storyHost) *storyHost {
+	return s.hosts[n.m.partner]
 }
 
-func (s *story) step(n *storyNode, ev Event) {
+func (s *story) step(n *storyHost, ev Event) {
 	if n.m == nil { // colod does not run there
 		return
 	}
@@ -132,7 +132,7 @@ func (s *story) step(n *storyNode, ev Event) {
 }
 
 // took shows an action and keeps it to be answered.
-func (s *story) took(n *storyNode, a Action) {
+func (s *story) took(n *storyHost, a Action) {
 	switch a := a.(type) {
 	case ReadRecord, Inherit:
 	case CheckQEMU:
@@ -192,7 +192,7 @@ func (s *story) settleOne() bool {
 		return true
 	}
 	for _, name := range s.names {
-		n := s.nodes[name]
+		n := s.hosts[name]
 		for i, a := range n.todo {
 			if n.hold[actionName(a)] {
 				continue
@@ -203,7 +203,7 @@ func (s *story) settleOne() bool {
 		}
 	}
 	for _, name := range s.names { // timers that have run out by now
-		n := s.nodes[name]
+		n := s.hosts[name]
 		if n.m != nil && n.m.Deadline() != 0 && n.m.Deadline() <= max(s.now, 1) {
 			for _, a := range n.m.Step(Tick{Now: max(s.now, 1)}) {
 				s.took(n, a)
@@ -214,7 +214,7 @@ func (s *story) settleOne() bool {
 	return false
 }
 
-func (s *story) answer(n *storyNode, a Action) {
+func (s *story) answer(n *storyHost, a Action) {
 	err := n.fail[actionName(a)]
 	delete(n.fail, actionName(a))
 	o := s.mate(n)
@@ -292,13 +292,13 @@ func (s *story) answer(n *storyNode, a Action) {
 	case Cover:
 		s.step(n, Covered{N: a.N, Err: err})
 	case Send:
-		s.mail = append(s.mail, mail{n, s.nodes[a.To], a.Msg})
+		s.mail = append(s.mail, mail{n, s.hosts[a.To], a.Msg})
 	case Choose:
 		ev := Chosen{Op: a.Op, Err: err}
 		if err == "" && len(a.Ready) == 0 {
 			ev.Err = "no other node"
 			for _, name := range s.names {
-				if s.nodes[name].outside {
+				if s.hosts[name].outside {
 					ev.Peer, ev.Err, ev.Reason = name, "", "a spare with room"
 					s.step(n, PeerUp{Peer: name})
 				}
@@ -332,7 +332,7 @@ func (s *story) answer(n *storyNode, a Action) {
 	case StopSaving:
 		s.step(n, Saving{})
 	case Fence:
-		s.step(n, FencedNode{Op: a.Op, Err: err})
+		s.step(n, FencedHost{Op: a.Op, Err: err})
 	case Maintained:
 		n.maint = &a
 	case Inherit:
@@ -343,8 +343,8 @@ func (s *story) answer(n *storyNode, a Action) {
 	}
 }
 
-func (s *story) node(name string) *storyNode {
-	n := s.nodes[name]
+func (s *story) host(name string) *storyHost {
+	n := s.hosts[name]
 	if n == nil {
 		s.t.Fatalf("there is no node %q", name)
 	}
@@ -355,7 +355,7 @@ func (s *story) line(text string) {
 	f := strings.Fields(text)
 	switch f[0] {
 	case "start":
-		n := s.node(f[1])
+		n := s.host(f[1])
 		n.end()
 		n.boots++
 		n.m = New(n.cfg)
@@ -365,13 +365,13 @@ func (s *story) line(text string) {
 			s.step(n, Ask{Op: OpMaintenance, On: n.maint.On, Why: n.maint.Why, Rev: n.maint.Rev})
 		}
 		for _, name := range s.names {
-			if o := s.nodes[name]; o != n && o.m != nil && !s.cut {
+			if o := s.hosts[name]; o != n && o.m != nil && !s.cut {
 				s.step(n, PeerUp{Peer: o.name})
 				s.step(o, PeerUp{Peer: n.name})
 			}
 		}
 	case "stop":
-		s.node(f[1]).end()
+		s.host(f[1]).end()
 	case "settle":
 		s.settle()
 	case "protected":
@@ -389,7 +389,7 @@ func (s *story) line(text string) {
 		for s.now < end {
 			s.now = min(s.now+50*time.Millisecond, end)
 			for _, name := range s.names {
-				if n := s.nodes[name]; n.m != nil {
+				if n := s.hosts[name]; n.m != nil {
 					for _, a := range n.m.Step(Tick{Now: s.now}) {
 						s.took(n, a)
 					}
@@ -398,25 +398,25 @@ func (s *story) line(text string) {
 			s.settle()
 		}
 	case "event":
-		s.step(s.node(f[1]), s.parseEvent(s.node(f[1]), f[2], f[3:]))
+		s.step(s.host(f[1]), s.parseEvent(s.host(f[1]), f[2], f[3:]))
 	case "hold":
-		s.node(f[1]).hold[f[2]] = true
+		s.host(f[1]).hold[f[2]] = true
 	case "go":
-		s.node(f[1]).hold = map[string]bool{}
+		s.host(f[1]).hold = map[string]bool{}
 	case "fail":
-		s.node(f[1]).fail[f[2]] = strings.Join(f[3:], " ")
+		s.host(f[1]).fail[f[2]] = strings.Join(f[3:], " ")
 	case "outside":
-		s.node(f[1]).outside = true
-		for _, n := range s.nodes {
+		s.host(f[1]).outside = true
+		for _, n := range s.hosts {
 			n.cfg.Outside = true
 			n.cfg.Peers = slices.DeleteFunc(n.cfg.Peers, func(p string) bool { return p == f[1] })
 		}
 	case "away":
-		s.node(f[1]).away = true
+		s.host(f[1]).away = true
 	case "back":
-		s.node(f[1]).away = false
+		s.host(f[1]).away = false
 	case "arbiter":
-		s.node(f[1]).witness = f[2]
+		s.host(f[1]).witness = f[2]
 	case "inherit":
 		s.recs[f[2]] = s.recs[f[1]]
 	case "backup":
@@ -431,9 +431,9 @@ func (s *story) line(text string) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.setNodes(count)
+		s.setHosts(count)
 	case "config":
-		s.configure(s.node(f[1]), f[2:])
+		s.configure(s.host(f[1]), f[2:])
 	case "cut":
 		s.cut = true
 		s.mail = nil
@@ -441,7 +441,7 @@ func (s *story) line(text string) {
 		s.cut = false
 		for _, name := range s.names {
 			for _, other := range s.names {
-				if n, o := s.nodes[name], s.nodes[other]; n != o && n.m != nil && o.m != nil {
+				if n, o := s.hosts[name], s.hosts[other]; n != o && n.m != nil && o.m != nil {
 					s.step(n, PeerUp{Peer: other})
 				}
 			}
@@ -449,32 +449,32 @@ func (s *story) line(text string) {
 	case "lose":
 		for _, name := range s.names {
 			if name != f[1] && (len(f) < 3 || f[2] == name) {
-				s.step(s.node(f[1]), PeerDown{Peer: name, Reason: "heartbeats missed"})
+				s.step(s.host(f[1]), PeerDown{Peer: name, Reason: "heartbeats missed"})
 			}
 		}
 	case "vm":
-		n := s.node(f[1])
+		n := s.host(f[1])
 		n.loose = f[2] == "loose"
 		n.found, n.paused, n.left = f[2] != "none" && !n.loose, f[2] == "paused", f[2] == "left"
 	case "images":
-		n := s.node(f[1])
+		n := s.host(f[1])
 		n.told, n.images = false, Images{Restored: f[2] == "restored"}
 		if f[2] != "good" {
 			n.images.Lost = strings.Join(f[3:], " ")
 		}
 	case "halt":
-		n := s.node(f[1])
+		n := s.host(f[1])
 		n.runState = f[2]
 		s.step(n, VMStopped{QEMU: n.qemu})
 	case "paused":
 		for _, name := range s.names {
-			if m := s.nodes[name].m; m != nil {
+			if m := s.hosts[name].m; m != nil {
 				fmt.Fprintf(&s.out, "%s: paused %v\n", name, m.Paused())
 			}
 		}
 	case "held":
 		for _, name := range s.names {
-			if m := s.nodes[name].m; m != nil {
+			if m := s.hosts[name].m; m != nil {
 				on, why := m.Maintenance()
 				fmt.Fprintf(&s.out, "%s: maintenance %v %q, held %q\n", name, on, why, m.Held())
 			}
@@ -485,7 +485,7 @@ func (s *story) line(text string) {
 		}
 	case "state":
 		for _, name := range s.names {
-			if m := s.nodes[name].m; m != nil {
+			if m := s.hosts[name].m; m != nil {
 				fmt.Fprintf(&s.out, "%s: %s, %s: %s\n", name, m.State(), m.Role(), m.Reason())
 			} else {
 				fmt.Fprintf(&s.out, "%s: colod does not run\n", name)
@@ -498,7 +498,7 @@ func (s *story) line(text string) {
 
 // parseEvent makes an event from its name and its fields. QEMU's events come from the host's
 // present QEMU unless their fields say otherwise.
-func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
+func (s *story) parseEvent(n *storyHost, name string, args []string) Event {
 	for _, proto := range []Event{
 		QEMUDied{QEMU: n.qemu}, VMShutdown{QEMU: n.qemu}, VMStopped{QEMU: n.qemu}, VMResumed{QEMU: n.qemu}, COLOExit{QEMU: n.qemu},
 		Diverged{}, MemoryChanged{}, LinkLost{Session: n.m.Session()}, Quit{}, Ask{ID: 1},
@@ -518,7 +518,7 @@ func (s *story) parseEvent(n *storyNode, name string, args []string) Event {
 }
 
 // configure sets fields of a host's configuration.
-func (s *story) configure(n *storyNode, args []string) {
+func (s *story) configure(n *storyHost, args []string) {
 	s.fields(reflect.ValueOf(&n.cfg).Elem(), args)
 }
 

@@ -11,7 +11,7 @@ import (
 func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 	for _, isRefusedFirst := range []bool{true, false} {
 		s := newStory(t)
-		a, b := s.node("a"), s.node("b")
+		a, b := s.host("a"), s.host("b")
 		a.cfg.Identity, b.cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", "1.y")
 		s.play("start a", "start b", "pass 5s", "hold b LaunchQEMU")
 		s.step(b, Ask{ID: 7, Op: identity.OpChoose, Target: "b"})
@@ -36,7 +36,7 @@ func TestOppositeChoicesGetTheirOwnAnswers(t *testing.T) {
 // then.
 func TestChoiceOfAHostThatIsConnectingIsAnswered(t *testing.T) {
 	s := newStory(t)
-	a, b := s.node("a"), s.node("b")
+	a, b := s.host("a"), s.host("b")
 	a.cfg.Identity, b.cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", "1.y")
 	s.play("start a", "start b", "pass 5s")
 	status := *b.m.peers.lastStatus("a")

@@ -83,12 +83,12 @@ func TestShutdownInEveryState(t *testing.T) {
 func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 	s := newStory(t)
 	s.tell(c.prepare)
-	if got := s.node(c.at).m.State(); got != c.state {
+	if got := s.host(c.at).m.State(); got != c.state {
 		t.Fatalf("the case is for %s, but the node is %s", c.state, got)
 	}
 	shown := s.tell("event " + c.at + " Ask ID=9 Op=" + string(op) + " Grace=1m; pass 1s;" + c.release + "; pass 10s")
 	if c.pressed != "" {
-		m := s.node(c.pressed).m
+		m := s.host(c.pressed).m
 		if !strings.Contains(shown, c.pressed+" -> PowerDown") || strings.Contains(shown, c.pressed+" -> EndQEMU") || strings.Contains(shown, "Answer ID=9") {
 			t.Fatalf("the guest on %s was not left to shut down:\n%s", c.pressed, shown)
 		}
@@ -108,7 +108,7 @@ func (c shutdownCase) run(t *testing.T, op Op, obeys bool) {
 	if killed := FindKill(record.Reason) != ""; killed != (c.pressed != "" && !obeys) {
 		t.Errorf("the record says %q", record.Reason)
 	}
-	if deleted := s.node(record.Primary).m.Deleted(); deleted != (op == OpDelete) {
+	if deleted := s.host(record.Primary).m.Deleted(); deleted != (op == OpDelete) {
 		t.Errorf("deleted is %v", deleted)
 	}
 }
@@ -140,7 +140,7 @@ func TestHostEndsInEveryState(t *testing.T) {
 			if !strings.Contains(shown, c.at+" -> PowerDown") || strings.Contains(shown, c.at+" -> EndQEMU") {
 				t.Fatalf("the guest was not left to shut down:\n%s", shown)
 			}
-			if qemu := s.node(c.at).m.qemu; qemu.paused && qemu.halt.why != suspendedToRAM {
+			if qemu := s.host(c.at).m.qemu; qemu.paused && qemu.halt.why != suspendedToRAM {
 				t.Fatalf("the guest is paused:\n%s", shown)
 			}
 			if shown = s.tell("pass 1m"); !strings.Contains(shown, "the VM is killed") {
@@ -164,7 +164,7 @@ func TestGraceEndsWithTheRole(t *testing.T) {
 	s := newStory(t)
 	shown := s.tell("protected; event a Ask Op=stop Grace=1m; settle; cut; lose b; settle; lose a; settle; heal; pass 5s;" +
 		"event b QEMUDied Reason=killed; pass 2m")
-	if m := s.node("a").m; m.Role() != Primary || s.recs[""].Ended {
+	if m := s.host("a").m; m.Role() != Primary || s.recs[""].Ended {
 		t.Errorf("a is %s:\n%s", m.State(), shown)
 	}
 }
@@ -199,7 +199,7 @@ func TestOrderlyShutdownInEveryState(t *testing.T) {
 func TestFailedShutdownProtectsAgain(t *testing.T) {
 	s := newStory(t)
 	shown := s.tell(whileCopying + "; event a Ask ID=9 Op=stop Grace=1m Orderly=true; pass 1s; go a; pass 70s")
-	if got := s.node("a").m.State(); got != Protected {
+	if got := s.host("a").m.State(); got != Protected {
 		t.Errorf("the VM is %s:\n%s", got, shown)
 	}
 }
@@ -219,7 +219,7 @@ func TestOrderlyShutdownAvoidsAnOlderHost(t *testing.T) {
 	for request, isRefused := range map[string]bool{"Grace=1m Orderly=true": true, "Grace=1m": false, "Orderly=true": false} {
 		s := newStory(t)
 		s.tell("protected")
-		s.node("b").m.peers.lastStatus("a").KnowsOrderly = false
+		s.host("b").m.peers.lastStatus("a").KnowsOrderly = false
 		shown := s.tell("event b Ask ID=9 Op=stop " + request + "; settle")
 		if strings.Contains(shown, "has an older colod") != isRefused || strings.Contains(shown, "b -> a: Request") == isRefused {
 			t.Errorf("%s:\n%s", request, shown)

@@ -26,9 +26,9 @@ func trackHistory(host string, epochs ...identity.Epoch) *identity.Tracker {
 
 func TestRunningAloneBeginsAnEpoch(t *testing.T) {
 	s, id := newStory(t), trackHistory("a", "1.x")
-	s.node("a").cfg.Identity = id
+	s.host("a").cfg.Identity = id
 	s.play("start a", "pass 5s")
-	if state := s.node("a").m.State(); state != Unprotected || id.Report().Head() == "1.x" {
+	if state := s.host("a").m.State(); state != Unprotected || id.Report().Head() == "1.x" {
 		t.Errorf("%v with the epochs %v", state, id.Report().Epochs)
 	}
 }
@@ -36,8 +36,8 @@ func TestRunningAloneBeginsAnEpoch(t *testing.T) {
 func TestPrimaryChoosesNoPartedHost(t *testing.T) {
 	for head, parted := range map[identity.Epoch]bool{"1.x": false, "1.y": true} {
 		s := newStory(t)
-		a := s.node("a")
-		a.cfg.Identity, s.node("b").cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", head)
+		a := s.host("a")
+		a.cfg.Identity, s.host("b").cfg.Identity = trackHistory("a", "1.x"), trackHistory("b", head)
 		a.cfg.Outside = true // so it asks for a choice also if no host is ready
 		s.play("start a", "start b", "hold a Choose", "pass 5s")
 		at := slices.IndexFunc(a.todo, func(a Action) bool { return actionName(a) == "Choose" })
@@ -66,10 +66,10 @@ func TestSecondaryRefusesAPartedSource(t *testing.T) {
 
 func TestHeirsNoteEndsWithTheStream(t *testing.T) {
 	s := newStory(t)
-	if s.play("protected"); s.node("b").heir == 0 {
+	if s.play("protected"); s.host("b").heir == 0 {
 		t.Fatal("the secondary has no note")
 	}
-	if s.play("cut", "event b LinkLost", "settle"); s.node("b").heir != 0 {
+	if s.play("cut", "event b LinkLost", "settle"); s.host("b").heir != 0 {
 		t.Error("the note stays, although the primary may write without these disks")
 	}
 }
@@ -87,8 +87,8 @@ func TestWaiverMustHold(t *testing.T) {
 		s := newStory(t)
 		s.play("protected", "away a", "away b")
 		s.play(c.lines...)
-		if s.play("pass 5s"); (s.node("a").m.State() != Claiming) != c.continues {
-			t.Errorf("%s: a is %v", name, s.node("a").m.State())
+		if s.play("pass 5s"); (s.host("a").m.State() != Claiming) != c.continues {
+			t.Errorf("%s: a is %v", name, s.host("a").m.State())
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestWaiverMustHold(t *testing.T) {
 func TestWaiverHoldsForItsSession(t *testing.T) {
 	for _, earlier := range []string{"", "earlier"} {
 		s := newStory(t)
-		a := s.node("a")
+		a := s.host("a")
 		s.play("protected", "away a", "cut")
 		waived := cmp.Or(earlier, a.m.Session())
 		s.play("lose a", "settle", "event a PeerUp Peer=b")
@@ -111,7 +111,7 @@ func TestWaiverHoldsForItsSession(t *testing.T) {
 func TestSecondaryThatClaimsWaivesNothing(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "away b", "cut", "lose b", "pass 1s", "event b QEMUDied", "pass 1s")
-	if b := s.node("b"); b.m.secondary.waived.session != "" {
+	if b := s.host("b"); b.m.secondary.waived.session != "" {
 		t.Errorf("b is %v, and waives the session %s", b.m.State(), b.m.secondary.waived.session)
 	}
 }
@@ -129,8 +129,8 @@ func (s *story) markByNamesake() {
 // it starts no VM afterwards.
 func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 	s := newStory(t)
-	a := s.node("a")
-	a.cfg.Identity, s.node("b").cfg.Identity = trackHistory("a"), trackHistory("b")
+	a := s.host("a")
+	a.cfg.Identity, s.host("b").cfg.Identity = trackHistory("a"), trackHistory("b")
 	if s.play("protected", "pass 1s"); a.m.State() != Protected {
 		t.Fatalf("a is %v", a.m.State())
 	}
@@ -154,7 +154,7 @@ func TestPrimaryYieldsToAChosenNamesake(t *testing.T) {
 // The host learns that its images are outdated only with the record that the start makes it read.
 func TestStartGoesToTheBestImagesAfterALateVerdict(t *testing.T) {
 	s := newStory(t)
-	a, b := s.node("a"), s.node("b")
+	a, b := s.host("a"), s.host("b")
 	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
 	s.play("protected", "event a Ask Op=stop", "pass 1s", "images b lost older", "event b Ask Op=start", "settle")
 	if !a.m.HasQEMU() || strings.Contains(s.out.String(), "--force") || strings.Count(s.out.String(), "b -> Answer") != 1 {
@@ -164,7 +164,7 @@ func TestStartGoesToTheBestImagesAfterALateVerdict(t *testing.T) {
 
 func TestOverlappingStartsAreBothAnswered(t *testing.T) {
 	s := newStory(t)
-	a, b := s.node("a"), s.node("b")
+	a, b := s.host("a"), s.host("b")
 	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
 	s.play("protected", "event a Ask Op=stop", "pass 1s", "images b lost older")
 	s.step(b, Ask{ID: 7, Op: OpStart})
@@ -180,7 +180,7 @@ func TestOverlappingStartsAreBothAnswered(t *testing.T) {
 // Such a VM waits for a person, so no command may wait for it.
 func TestQEMUThatWasGivenUpIsNoWork(t *testing.T) {
 	s := newStory(t)
-	a, b := s.node("a"), s.node("b")
+	a, b := s.host("a"), s.host("b")
 	s.play("protected", "event b Ask Op=drain On=true Force=true", "pass 1s")
 	for i := 0; i < 10 && a.m.State() != Stopped; i++ {
 		s.play("event a QEMUDied", "pass 3s")
@@ -192,7 +192,7 @@ func TestQEMUThatWasGivenUpIsNoWork(t *testing.T) {
 
 func TestDrainedHostPassesAStartOn(t *testing.T) {
 	s := newStory(t)
-	a, b := s.node("a"), s.node("b")
+	a, b := s.host("a"), s.host("b")
 	a.cfg.Identity, b.cfg.Identity = trackHistory("a"), trackHistory("b")
 	s.play("protected", "event a Ask Op=stop", "pass 1s", "event a Ask Op=drain On=true", "event a Ask Op=start", "settle")
 	if !b.m.HasQEMU() {
@@ -203,7 +203,7 @@ func TestDrainedHostPassesAStartOn(t *testing.T) {
 func TestPromotionChecksTheRecord(t *testing.T) {
 	s := newStory(t)
 	s.play("protected")
-	m := s.node("a").m
+	m := s.host("a").m
 	if m.toPromoting(promoteFree, Released, ""); m.State() != Claiming {
 		t.Errorf("the record names a secondary, and the primary is %v", m.State())
 	}
@@ -212,7 +212,7 @@ func TestPromotionChecksTheRecord(t *testing.T) {
 func TestWaiverWaitsForTheEndOfQEMU(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "away a", "away b", "hold b EndQEMU")
-	b := s.node("b")
+	b := s.host("b")
 	s.step(b, Received{From: "a", Msg: Abort{Session: b.m.Session()}})
 	if s.play("settle"); b.m.findWaiver() != "" {
 		t.Error("the VM may still run")
@@ -227,7 +227,7 @@ func TestUnknownSwapBlocksRunningAlone(t *testing.T) {
 	for outcome, may := range map[Outcome]bool{SwapFailed: true, SwapUnknown: false} {
 		s := newStory(t)
 		s.play("start a", "pass 5s")
-		m := s.node("a").m
+		m := s.host("a").m
 		m.swapRecord(witness.Record{Primary: "a", Secondary: "b"}, "")
 		m.observeSwap(Swapped{Op: m.owner.SwapOp, Outcome: outcome})
 		if m.owner.FinishRead(s.recs[""]); m.owner.MayRunAlone() != may {
@@ -243,7 +243,7 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 		"go a; settle; event a COLOExit Reason=reset; settle"} {
 		s := newStory(t)
 		s.tell(whileCopying)
-		m := s.node("a").m
+		m := s.host("a").m
 		session := m.Session()
 		s.tell(lines)
 		m.Step(Received{From: "b", Msg: PeerQEMUDied{Session: session, Reason: "its disk has failed"}})
@@ -259,7 +259,7 @@ func TestCauseComesAfterItsEffect(t *testing.T) {
 func TestFailedMoveKeepsTheSearch(t *testing.T) {
 	s := newStory(t)
 	s.tell("hold a Choose; protected")
-	m := s.node("a").m
+	m := s.host("a").m
 	if m.Step(Ask{ID: 99, Op: OpMigrate, Target: "b"}); m.planner.step != planChoose || m.clock.isSet(timerRetry) {
 		t.Fatalf("no move waits for its choice: %v: %s", m.State(), m.Reason())
 	}
@@ -275,18 +275,18 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 	expect := func(when string, state State, isNamed bool) {
 		t.Helper()
 		for _, name := range s.names {
-			if m := s.node(name).m; (m.State() == Syncing) != (state == Syncing) || strings.Count(m.Reason(), CannotKeep) != map[bool]int{true: 1}[isNamed] {
+			if m := s.host(name).m; (m.State() == Syncing) != (state == Syncing) || strings.Count(m.Reason(), CannotKeep) != map[bool]int{true: 1}[isNamed] {
 				t.Errorf("%s: %s is %v: %s", when, name, m.State(), m.Reason())
 			}
 		}
 	}
 	s.play("start a", "hold a Choose", "start b", "pass 5s")
-	s.node("b").launchCause = CauseMustKeepImage
+	s.host("b").launchCause = CauseMustKeepImage
 	for range 3 {
 		s.play("fail b LaunchQEMU "+CannotKeep, "go a", "go b", "settle")
 		expect("after a refusal", Unprotected, true)
 		s.play("hold b LaunchQEMU")
-		for wait := 0; wait < 60 && s.node("b").m.State() != Syncing; wait++ {
+		for wait := 0; wait < 60 && s.host("b").m.State() != Syncing; wait++ {
 			s.play("pass 1s")
 		}
 		expect("during the next attempt", Syncing, true)
@@ -299,11 +299,11 @@ func TestRetryNamesTheImageThatCannotBeKept(t *testing.T) {
 func TestWaiverNeedsOnlyTheDeathOfQEMU(t *testing.T) {
 	s := newStory(t)
 	s.play("protected", "away a", "away b", "hold b EndQEMU", "event a HeldBack By=disk IsSilent=true", "pass 2s")
-	if got := s.node("a").m.State(); got != Protected {
+	if got := s.host("a").m.State(); got != Protected {
 		t.Errorf("the secondary may still run, and the primary is %v", got)
 	}
-	if s.play("event b QEMUDied", "pass 1s"); s.node("a").m.State() != Unprotected {
-		t.Errorf("the secondary has died, and the primary is %v", s.node("a").m.State())
+	if s.play("event b QEMUDied", "pass 1s"); s.host("a").m.State() != Unprotected {
+		t.Errorf("the secondary has died, and the primary is %v", s.host("a").m.State())
 	}
 }
 
@@ -311,7 +311,7 @@ func TestWaiverNeedsOnlyTheDeathOfQEMU(t *testing.T) {
 func TestCrashWithoutWitness(t *testing.T) {
 	s := newStory(t)
 	s.play("config a RebootCrashed=true", "protected", "away a", "away b", "event a GuestCrashed Kind=panic", "pass 10s")
-	if a := s.node("a").m; a.State() != Protected || len(a.crash.reboots) != 1 {
+	if a := s.host("a").m; a.State() != Protected || len(a.crash.reboots) != 1 {
 		t.Errorf("the primary is %v after %d reboots", a.State(), len(a.crash.reboots))
 	}
 }

@@ -84,9 +84,9 @@ func (st *syncingState) repeatsRefused() bool {
 }
 
 // toSyncing makes this host, as the primary, begin a synchronisation with the named host.
-func (m *Machine) toSyncing(node, reason string) {
+func (m *Machine) toSyncing(host, reason string) {
 	m.sessions++
-	m.session, m.partner = fmt.Sprintf("%x-%d", m.boot, m.sessions), node
+	m.session, m.partner = fmt.Sprintf("%x-%d", m.boot, m.sessions), host
 	m.syncing.beginStage(syncPreparing)
 	m.ckpt.reset()
 	m.become(Syncing, Primary, reason)

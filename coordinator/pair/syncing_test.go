@@ -9,7 +9,7 @@ import (
 // the CD.
 func TestCopyWaitsForCD(t *testing.T) {
 	s := newStory(t)
-	a, b := s.node("a"), s.node("b")
+	a, b := s.host("a"), s.host("b")
 	s.play("start a", "hold b LaunchQEMU", "hold b Send", "start b")
 	delete(b.hold, "Send")
 	s.play("settle")

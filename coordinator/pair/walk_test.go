@@ -14,15 +14,15 @@ import (
 // hardly come.
 type walker struct {
 	*story
-	n   *storyNode
+	n   *storyHost
 	rnd *rand.Rand
 }
 
 func newWalker(t *testing.T, seed uint64) *walker {
 	w := &walker{story: newStory(t), rnd: rand.New(rand.NewPCG(seed, 3))}
-	w.setNodes(3)
-	w.n = w.nodes["a"]
-	w.nodes["c"].outside = seed%7 == 0
+	w.setHosts(3)
+	w.n = w.hosts["a"]
+	w.hosts["c"].outside = seed%7 == 0
 	w.n.m = New(Config{
 		Pair: "g", Self: "a", Peers: []string{"b", "c"}, First: seed%3 != 0, AutoProtect: seed%5 != 0, Strict: true,
 		Outside: seed%7 == 0, Fencing: seed%4 == 0, FencingRequired: seed%8 == 0, IdleInterval: 2 * time.Second, RebootCrashed: seed%2 == 0,

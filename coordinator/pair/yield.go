@@ -16,7 +16,7 @@ const yieldAfter = 2
 
 // rival is the other host of the record that a claim replaces. Its zero value allows no yield.
 type rival struct {
-	node         string
+	host         string
 	generation   uint64 // of that record
 	wasSecondary bool   // that record named the rival as the secondary
 }
@@ -32,9 +32,9 @@ func (st *claimingState) findRival() rival {
 		// have writes of their own already.
 		return rival{}
 	case r.Secondary == m.cfg.Self:
-		return rival{node: r.Primary, generation: r.Generation}
+		return rival{host: r.Primary, generation: r.Generation}
 	}
-	return rival{node: r.Secondary, generation: r.Generation, wasSecondary: true}
+	return rival{host: r.Secondary, generation: r.Generation, wasSecondary: true}
 }
 
 // hasFailedToLaunch reports whether enough launches have failed, the data path is not being opened,
@@ -54,10 +54,10 @@ func (st *promotingState) holdsWonRecord() bool {
 // of the last failed launch.
 func (st *promotingState) yield(why string) bool {
 	m, to := st.m, st.rival
-	if to.node == "" || !st.hasFailedToLaunch() || m.forced || m.maint.on || !st.holdsWonRecord() {
+	if to.host == "" || !st.hasFailedToLaunch() || m.forced || m.maint.on || !st.holdsWonRecord() {
 		return false
 	}
-	if s := m.peers.lastStatus(to.node); s == nil || !s.Ready || m.explainDamage(to.node) != "" {
+	if s := m.peers.lastStatus(to.host); s == nil || !s.Ready || m.explainDamage(to.host) != "" {
 		return false
 	}
 	var heir uint64 // the generation for which the rival's disks were current as a secondary's
@@ -65,17 +65,17 @@ func (st *promotingState) yield(why string) bool {
 		heir = to.generation
 	}
 	// The offer goes into the record. It is nil if the rival would not accept it and start the VM.
-	offer := m.cfg.Identity.OfferYield(to.node, heir)
+	offer := m.cfg.Identity.OfferYield(to.host, heir)
 	if offer == nil {
 		return false
 	}
-	reason := clip("host " + m.cfg.Self + " cannot run the VM, and gives way to host " + to.node + ": " + why)
+	reason := clip("host " + m.cfg.Self + " cannot run the VM, and gives way to host " + to.host + ": " + why)
 	m.out.emit(Note{Text: reason})
 	m.become(Idle, NoRole, reason)
 	m.idle.wait = waitFacts
 	m.mute()
 	swap := Swap{Op: m.out.newOp()}
-	swap.Prev, _ = m.owner.BeginSwap(swap.Op, witness.Record{Primary: to.node, Reason: identity.StripMark(reason)})
+	swap.Prev, _ = m.owner.BeginSwap(swap.Op, witness.Record{Primary: to.host, Reason: identity.StripMark(reason)})
 	swap.Next = m.owner.Stamp(identity.Write{Yield: offer})
 	m.out.emit(swap)
 	return true

@@ -26,7 +26,7 @@ func (s *Set) Listen(id *certs.Identity, store witness.Witness) (err error) {
 	if s.listener, err = Listen(s.listenAddrs(), s.log); err != nil {
 		return err
 	}
-	s.listener.Nodes(s.isHost)
+	s.listener.Hosts(s.isHost)
 	s.listener.Handle(ClassCtl, s.handleCtl)
 	s.listener.Handle(ClassAPI, s.handleAPI)
 	for _, class := range []Class{ClassNet, ClassState, ClassDisk, ClassTrial} {

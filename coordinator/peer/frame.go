@@ -27,7 +27,7 @@ type frame struct {
 
 // hello is the first frame in each direction.
 type hello struct {
-	Node    string `json:"node"`    // must be the name in the certificate
+	Host    string `json:"node"`    // must be the name in the certificate
 	Boot    uint64 `json:"boot"`    // identifies this run of colod
 	Version string `json:"version"` // of the software, for people
 
@@ -48,7 +48,7 @@ type beat struct {
 
 // note is a message between the pair machines of one VM.
 type note struct {
-	Name string          `json:"name"` // the VM, or NodeItself
+	Name string          `json:"name"` // the VM, or HostItself
 	Kind string          `json:"kind"`
 	Body json.RawMessage `json:"body"`
 }
@@ -102,8 +102,8 @@ func decodeFrame(b []byte) (*frame, error) {
 	parts := 0
 	if f.Hello != nil {
 		parts++
-		if f.Hello.Node == "" || len(f.Hello.Node) > 253 || len(f.Hello.Version) > maxName {
-			return nil, fmt.Errorf("%w: hello with a host name of %d and a version of %d bytes", ErrFrame, len(f.Hello.Node), len(f.Hello.Version))
+		if f.Hello.Host == "" || len(f.Hello.Host) > 253 || len(f.Hello.Version) > maxName {
+			return nil, fmt.Errorf("%w: hello with a host name of %d and a version of %d bytes", ErrFrame, len(f.Hello.Host), len(f.Hello.Version))
 		}
 	}
 	if f.Beat != nil {

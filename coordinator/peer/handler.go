@@ -22,7 +22,7 @@ type Handler interface {
 	// HandleHeartbeatRestart is called when the heartbeat process has ended and was restarted.
 	HandleHeartbeatRestart()
 
-	// HandleMessage gets a message about a VM, or about the sender if vm is [NodeItself]. body
+	// HandleMessage gets a message about a VM, or about the sender if vm is [HostItself]. body
 	// belongs to the link.
 	HandleMessage(from, vm, kind string, body []byte)
 	// HandleStream takes over a connection of class net, state, disk or trial, like a

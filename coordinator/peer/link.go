@@ -56,15 +56,15 @@ type LinkOptions struct {
 
 	// The callbacks come from one goroutine at a time each and must not block. Up comes with every
 	// new connection, Down when the other host is considered lost, Message with every message of a
-	// VM, or of NodeItself. Up and Down never overlap, and the later call is valid.
+	// VM, or of HostItself. Up and Down never overlap, and the later call is valid.
 	Up      func()
 	Down    func(reason string)
 	Message func(pair, kind string, body []byte)
 }
 
-// NodeItself takes the place of a VM's name in messages that are about the hosts. No VM has this
+// HostItself takes the place of a VM's name in messages that are about the hosts. No VM has this
 // name.
-const NodeItself = "@"
+const HostItself = "@"
 
 // SteadyTimeout is how long the connection may be missing while LinkOptions.Steady reports that the
 // peer is alive.
@@ -478,7 +478,7 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 			return err
 		}
 	}
-	hi, err := appendFrame(nil, &frame{Hello: &hello{Node: l.o.Self, Boot: l.o.Boot, Version: l.o.Version, Installation: l.o.Installation}})
+	hi, err := appendFrame(nil, &frame{Hello: &hello{Host: l.o.Self, Boot: l.o.Boot, Version: l.o.Version, Installation: l.o.Installation}})
 	if err != nil {
 		return err
 	}
@@ -492,8 +492,8 @@ func (l *Link) run(raw net.Conn, conn *tls.Conn) error {
 		return fmt.Errorf("read hello: %w", certs.Explain(err))
 	case f.Hello == nil:
 		return fmt.Errorf("%w: the first one is no hello", ErrFrame)
-	case f.Hello.Node != l.o.Peer:
-		return fmt.Errorf("%w: hello of %q over the certificate of %q", ErrFrame, f.Hello.Node, l.o.Peer)
+	case f.Hello.Host != l.o.Peer:
+		return fmt.Errorf("%w: hello of %q over the certificate of %q", ErrFrame, f.Hello.Host, l.o.Peer)
 	}
 	// Check before this connection replaces that of the right machine.
 	if l.o.Admit != nil {

@@ -102,8 +102,8 @@ func (l *Listener) Err() error {
 	return errors.Join(l.errs...)
 }
 
-// Nodes sets the function that recognizes the addresses of known hosts. Call it before Serve.
-func (l *Listener) Nodes(is func(net.Addr) bool) { l.isHost = is }
+// Hosts sets the function that recognizes the addresses of known hosts. Call it before Serve.
+func (l *Listener) Hosts(is func(net.Addr) bool) { l.isHost = is }
 
 // Handle sets the handler of a class. Call it before Serve.
 func (l *Listener) Handle(c Class, h ConnHandler) { l.handlers[c] = h }

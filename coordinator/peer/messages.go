@@ -21,9 +21,9 @@ func (s *Set) Send(to, name, kind string, body any) {
 }
 
 // receive passes on a message of another host. name is the VM that the message is about, or
-// NodeItself.
+// HostItself.
 func (s *Set) receive(from, name, kind string, body []byte) {
-	if name != NodeItself {
+	if name != HostItself {
 		if kind == (pair.Prepare{}).Kind() && s.refuseOldPrimary(from, name, body) {
 			return
 		}

@@ -73,7 +73,7 @@ func FuzzPreamble(f *testing.F) {
 }
 
 var frames = []*frame{
-	{Hello: &hello{Node: "a", Boot: 1 << 60, Version: "1.2"}},
+	{Hello: &hello{Host: "a", Boot: 1 << 60, Version: "1.2"}},
 	{Beat: &beat{Seq: 9, Time: 12345, Echo: 777, Held: 5}},
 	{Pair: &note{Name: "guest1", Kind: "status", Body: json.RawMessage(`{"state":"idle"}`)}},
 }
@@ -269,17 +269,17 @@ func newTwo(t *testing.T, change ...func(*LinkOptions)) *two {
 }
 
 // await reads what a host saw until it is want.
-func (w *two) await(node, want string) {
+func (w *two) await(host, want string) {
 	w.t.Helper()
 	limit := time.After(30 * time.Second)
 	for {
 		select {
-		case got := <-w.seen[node]:
+		case got := <-w.seen[host]:
 			if got == want {
 				return
 			}
 		case <-limit:
-			w.t.Fatalf("%s did not see %q", node, want)
+			w.t.Fatalf("%s did not see %q", host, want)
 		}
 	}
 }
@@ -378,9 +378,9 @@ func TestHostilePeer(t *testing.T) {
 	w.await("b", "down")
 	id, err := certs.Load(filepath.Join(w.dir, "ca.pem"), filepath.Join(w.dir, "a.pem"), filepath.Join(w.dir, "a.key"), "a")
 	must.OK(t, err)
-	hi, err := appendFrame(nil, &frame{Hello: &hello{Node: "a", Version: "x"}})
+	hi, err := appendFrame(nil, &frame{Hello: &hello{Host: "a", Version: "x"}})
 	must.OK(t, err)
-	liar, err := appendFrame(nil, &frame{Hello: &hello{Node: "z"}})
+	liar, err := appendFrame(nil, &frame{Hello: &hello{Host: "z"}})
 	must.OK(t, err)
 	for name, data := range map[string][]byte{
 		"another name": liar,

@@ -21,9 +21,9 @@ func TestOtherHostShortOfMemory(t *testing.T) {
 		"short": {up: true, entry: &registry.Node{MemShort: true}}, "enough": {up: true, entry: &registry.Node{}}, "new": {up: true},
 		"lost": {entry: &registry.Node{MemShort: true}},
 	}}
-	for node, want := range map[string]bool{"short": true, "enough": false, "new": false, "lost": false, "unknown": false} {
-		if got := s.MemoryIsShort(node); got != want {
-			t.Errorf("%s: %v", node, got)
+	for host, want := range map[string]bool{"short": true, "enough": false, "new": false, "lost": false, "unknown": false} {
+		if got := s.MemoryIsShort(host); got != want {
+			t.Errorf("%s: %v", host, got)
 		}
 	}
 }

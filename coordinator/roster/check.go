@@ -182,9 +182,9 @@ func splitProblems(problems []preflight.Problem) (warnings []string, fault error
 func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
 	p := findPair(v.Config.Pairs, name)
-	// A spare has no entry of its own. It derives one from the entry of the host g.Spec.Node.
+	// A spare has no entry of its own. It derives one from the entry of the host g.Spec.Host.
 	if taken, g := r.findTaken(name); p == nil && taken != nil {
-		p = h.ResolveTaken(d, g.Spec.Node, taken, r.describeCards(g), v)
+		p = h.ResolveTaken(d, g.Spec.Host, taken, r.describeCards(g), v)
 	}
 	return p, cmp.Or(v.Next[name], p), v.Problems[name]
 }

@@ -41,7 +41,7 @@ func TestNewVMReplacesNoOtherEntry(t *testing.T) {
 
 func TestOnlyAVMThatFailsToStartIsTakenBack(t *testing.T) {
 	r, _ := openPrimary(t)
-	c := site.BeginChange(nil, site.Entry{Node: "a", Revision: 1})
+	c := site.BeginChange(nil, site.Entry{Host: "a", Revision: 1})
 	h, _ := r.site.Look()
 	p := r.cfg.Pairs[0]
 	p.CDROMs = nil
@@ -90,7 +90,7 @@ func TestMemberPutsNoVMOnAForeignNetwork(t *testing.T) {
 	for bridge, want := range map[string]string{"brtheirs": "brown", "brdmz": "", "brown": ""} {
 		p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
 		must.OK(t, p.SetValue("network.bridge", bridge))
-		c := site.BeginChange(site.Description{"bridge/b/": {Value: "brtheirs"}}, site.Entry{Node: "b", Revision: 1})
+		c := site.BeginChange(site.Description{"bridge/b/": {Value: "brtheirs"}}, site.Entry{Host: "b", Revision: 1})
 		must.OK(t, c.Give("b", p))
 		entry, _, err := h.Join(c.Description, "h", site.Joiner{Self: p.NodeOf("a"), Primary: "b"})
 		if (err != nil) != (want == "") || err == nil && entry.Network.Bridge != want {
@@ -105,7 +105,7 @@ func TestServedVMIsNotLeftOutSilently(t *testing.T) {
 	h, own := r.site.Look()
 	p := describeOther(t, r, filepath.Join(s.Dir, "h.raw"))
 	must.OK(t, p.SetValue("network.bridge", "brmissing"))
-	c := site.BeginChange(own.Description, site.Entry{Node: "a", Revision: 1})
+	c := site.BeginChange(own.Description, site.Entry{Host: "a", Revision: 1})
 	must.OK(t, h.Serve(c, p, nil))
 	if h.Resolve(c.Description).Problems["h"] == nil {
 		t.Error("the host does not say why it lacks the VM")

@@ -149,8 +149,8 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 	if err != nil {
 		return err
 	}
-	for _, node := range p.cfg.Nodes {
-		r.peers.Add(node)
+	for _, host := range p.cfg.Nodes {
+		r.peers.Add(host)
 	}
 	var heard []string
 	r.peers.WithStatuses(p.cfg.Name, func(statuses map[string][]byte) {
@@ -164,9 +164,9 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 		r.insert(d)
 	})
 	r.unpark(p)
-	for _, node := range p.cfg.Nodes {
+	for _, host := range p.cfg.Nodes {
 		// Tell lets the new pair machine know that the host is connected, if it is.
-		d.Peers.Tell(node.Name)
+		d.Peers.Tell(host.Name)
 	}
 	for _, from := range heard {
 		d.Peers.Meet(from) // the sender may be a spare, which the entry does not list

@@ -163,7 +163,7 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	}
 	r.platform.AddPrivateFiles(v.Config)
 	r.patience = patience
-	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadNode(v), heldBack)
+	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadHost(v), heldBack)
 	r.deleteReports(own.Description)
 	r.forgetRemoved()
 	served := r.applied.Load().Pairs
@@ -198,9 +198,9 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	return changes
 }
 
-// reloadNode applies the host's own keys, those outside the section "pairs", as far as a running
+// reloadHost applies the host's own keys, those outside the section "pairs", as far as a running
 // daemon can.
-func (r *Roster) reloadNode(v *site.View) (changes []api.ConfigChange) {
+func (r *Roster) reloadHost(v *site.View) (changes []api.ConfigChange) {
 	file, next := v.Config, *r.applied.Load()
 	appliedKeys := slices.DeleteFunc(listChangedKeys(&next, file), func(key string) bool {
 		return key != "notify" && key != "backup" && key != "accept" && key != "copy_rate"
@@ -277,7 +277,7 @@ func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (ch
 		if old == nil || len(d.ListHosts(name)) == 0 {
 			continue
 		}
-		entry := *h.ResolveTaken(d, g.Spec.Node, old, r.describeCards(g), v)
+		entry := *h.ResolveTaken(d, g.Spec.Host, old, r.describeCards(g), v)
 		p := &entry
 		changes = append(changes, keepSizes(p, r.cfg.StateDir)...)
 		if keys := listChangedKeys(old, p); len(keys) > 0 {
@@ -411,8 +411,8 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 
 // reconfigure gives a running driver another entry, which may list further hosts.
 func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
-	for _, node := range p.Nodes {
-		r.peers.Add(node)
+	for _, host := range p.Nodes {
+		r.peers.Add(host)
 	}
 	return d.Reconfigure(r.ctx, p)
 }
@@ -512,9 +512,9 @@ func (r *Roster) checkFit(p *config.Pair) error {
 	if own.Name != "" && (!slices.Equal(own.Paths, now.Paths) || own.Address != now.Address && len(r.applied.Load().Pairs) > 0) {
 		return errors.New("the addresses of this host have changed, which needs systemctl restart colod")
 	}
-	for _, node := range p.Nodes {
-		if known, ok := r.peers.Lookup(node.Name); ok && !slices.Equal(known.Addresses(), node.Addresses()) {
-			return fmt.Errorf("the addresses of host %s have changed, which needs systemctl restart colod", node.Name)
+	for _, host := range p.Nodes {
+		if known, ok := r.peers.Lookup(host.Name); ok && !slices.Equal(known.Addresses(), host.Addresses()) {
+			return fmt.Errorf("the addresses of host %s have changed, which needs systemctl restart colod", host.Name)
 		}
 	}
 	return r.checkOthers(p)

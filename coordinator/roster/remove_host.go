@@ -91,7 +91,7 @@ func (r *Roster) removeHost(ctx context.Context, q *api.SiteChange, by string) (
 	if board := r.registry; board != nil {
 		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 		defer cancel()
-		if err := board.ForgetNode(ctx, name); err != nil {
+		if err := board.ForgetHost(ctx, name); err != nil {
 			return nil, fmt.Errorf("host %s is removed, but the witness still lists it; run this command again: %w", name, err)
 		}
 	}

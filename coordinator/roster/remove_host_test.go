@@ -69,7 +69,7 @@ func TestObstacleKeepsAHost(t *testing.T) {
 type noNotes struct{ registry.Registry }
 
 func (noNotes) NoteLostHost(context.Context, string) error { return context.DeadlineExceeded }
-func (noNotes) ForgetNode(context.Context, string) error   { return nil }
+func (noNotes) ForgetHost(context.Context, string) error   { return nil }
 
 func TestLostHostIsNotedFirst(t *testing.T) {
 	r, _ := openHost(t)

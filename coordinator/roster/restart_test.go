@@ -69,7 +69,7 @@ func makeDriverOptions(t *testing.T, r *Roster, s *platformtest.Site) driver.Opt
 	id, err := certs.Load(r.cfg.TLS.CA, r.cfg.TLS.Cert, r.cfg.TLS.Key, "a")
 	must.OK(t, err)
 	return driver.Options{
-		Pair: &r.cfg.Pairs[0], Node: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Witness: r.arb, Identity: id,
+		Pair: &r.cfg.Pairs[0], HostConfig: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Witness: r.arb, Identity: id,
 		Network: noNetwork{}, Boot: 1, Log: zerolog.Nop(), Publish: func(api.Event, bool) {},
 		VMIdentity: func() *vmid.VMIdentity { return nil },
 		IsNightly:  func() bool { return false },

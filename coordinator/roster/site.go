@@ -399,9 +399,9 @@ func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteCh
 	}
 	// The spares that have a part in the VM need the removal too, although its entry lacks them.
 	var spares []string
-	for _, node := range append(r.peers.Names(), r.cfg.Node) {
-		if d := r.Driver(q.Pair); d != nil && d.Config().NodeOf(node).Name == "" && (node == r.cfg.Node || d.HasPart(node)) {
-			spares = append(spares, node)
+	for _, host := range append(r.peers.Names(), r.cfg.Node) {
+		if d := r.Driver(q.Pair); d != nil && d.Config().NodeOf(host).Name == "" && (host == r.cfg.Node || d.HasPart(host)) {
+			spares = append(spares, host)
 		}
 	}
 	return c.Remove(q.Pair, q.Images, spares)

@@ -166,7 +166,7 @@ func (r *Roster) takeVM(spec registry.Spec) (*driver.Driver, error) {
 	if err := r.openTaken(p); err != nil {
 		return nil, errors.Join(err, r.removeTaken(name))
 	}
-	r.log.Info().Str("pair", name).Str("described_by", spec.Node).Str("tap", g.Tap).Msg("this spare host takes the VM")
+	r.log.Info().Str("pair", name).Str("described_by", spec.Host).Str("tap", g.Tap).Msg("this spare host takes the VM")
 	return r.Driver(name), nil
 }
 
@@ -223,7 +223,7 @@ func checkVacant(p *config.Pair, stateDir string) error {
 
 // decodeSpec returns the entry as the other host has described it, with this host's fencing.
 func (r *Roster) decodeSpec(spec registry.Spec) (*config.Pair, error) {
-	p, err := config.CheckPair("description of VM "+spec.Pair+" by host "+spec.Node, spec.Config)
+	p, err := config.CheckPair("description of VM "+spec.Pair+" by host "+spec.Host, spec.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -249,15 +249,15 @@ func (r *Roster) describeCards(g *takenPair) site.SpareCards {
 
 // openTaken makes the driver of a taken VM, and the links to the VM's hosts.
 func (r *Roster) openTaken(p *config.Pair) error {
-	for _, node := range p.Nodes {
-		r.peers.Add(node)
+	for _, host := range p.Nodes {
+		r.peers.Add(host)
 	}
 	if err := r.Add(p); err != nil {
 		return err
 	}
 	d := r.Driver(p.Name)
-	for _, node := range p.Nodes {
-		d.Peers.Tell(node.Name)
+	for _, host := range p.Nodes {
+		d.Peers.Tell(host.Name)
 	}
 	return nil
 }
@@ -381,7 +381,7 @@ func (r *Roster) keepTaken(p *config.Pair, was *takenPair) error {
 	if err != nil {
 		return err
 	}
-	spec := registry.Spec{Pair: p.Name, Node: was.Spec.Node, Config: text, Updated: time.Now(), SpareBridge: was.Spec.SpareBridge}
+	spec := registry.Spec{Pair: p.Name, Host: was.Spec.Host, Config: text, Updated: time.Now(), SpareBridge: was.Spec.SpareBridge}
 	return r.writeTaken(&takenPair{Spec: spec, Tap: p.Network.Tap, OwnCDs: was.OwnCDs})
 }
 

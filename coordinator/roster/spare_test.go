@@ -69,7 +69,7 @@ func TestVMsThatJoinTogetherGetTheirOwnTaps(t *testing.T) {
 	var joins sync.WaitGroup
 	for name, entry := range entries {
 		joins.Go(func() {
-			if _, err := r.takeVM(registry.Spec{Pair: name, Node: "b", Config: entry}); err != nil {
+			if _, err := r.takeVM(registry.Spec{Pair: name, Host: "b", Config: entry}); err != nil {
 				t.Error(err)
 			}
 		})

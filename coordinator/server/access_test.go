@@ -175,7 +175,7 @@ func reachByAPI(may func(method, url string) bool) map[string]bool {
 }
 
 // reachOfEtcdClient uses a certificate of etcd's authority, which is not the hosts' authority. It
-// tries a real etcd, the API and the port for other hosts. TestDescribedByTheNode in coordinator
+// tries a real etcd, the API and the port for other hosts. TestDescribedByTheHost in coordinator
 // shows that such a client cannot choose the disks of VMs either.
 func reachOfEtcdClient(t *testing.T) map[string]bool {
 	need.Programs(t, "etcd")
@@ -201,11 +201,11 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 		must.OK(t, err)
 		return a, f
 	}
-	node, _ := open("a")
-	defer node.Close()
+	host, _ := open("a")
+	defer host.Close()
 	client, files := open("client")
 	defer client.Close()
-	record, err := node.Swap(ctx, witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a"})
+	record, err := host.Swap(ctx, witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a"})
 	must.OK(t, err)
 	changed, refused := client.Swap(ctx, record, witness.Record{Pair: "g", Generation: 2, Primary: "b"})
 

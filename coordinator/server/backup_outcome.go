@@ -48,7 +48,7 @@ func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 }
 
 // shareOutcome sends the outcome of a backup to another host, where noteOtherBackup takes it.
-func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.BackupOutcome) error {
+func (s *Server) shareOutcome(ctx context.Context, host, pair string, o api.BackupOutcome) error {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	data, err := json.Marshal(o)
@@ -59,7 +59,7 @@ func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.Back
 	if err != nil {
 		return err
 	}
-	resp, err := s.peers.API(node).RoundTrip(req)
+	resp, err := s.peers.API(host).RoundTrip(req)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (s *Server) shareOutcome(ctx context.Context, node, pair string, o api.Back
 // noteOtherBackup notes a successful backup that another host reports. Such a success does not
 // clear this host's failure to write to another directory.
 func (s *Server) noteOtherBackup(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	from, _ := r.Context().Value(fromNode{}).(string)
+	from, _ := r.Context().Value(fromHost{}).(string)
 	if !d.HasPart(from) {
 		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		return

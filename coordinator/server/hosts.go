@@ -44,7 +44,7 @@ func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWr
 func (s *Server) atHost(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		host, drivers := r.PathValue("host"), s.roster.Drivers()
-		from, isFromHost := r.Context().Value(fromNode{}).(string)
+		from, isFromHost := r.Context().Value(fromHost{}).(string)
 		vm := r.PathValue("name")
 		if r.Method == http.MethodGet {
 			vm = cmp.Or(vm, r.URL.Query().Get("pair"))

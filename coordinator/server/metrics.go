@@ -24,7 +24,7 @@ func stateNames() []string {
 func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 	// EtcdExpires has the certificates of the witness, and EventsLost counts the events that could
 	// not be stored.
-	snap := metrics.Snapshot{Node: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.witness.CertificateEnds(), EventsLost: s.kept.Lost(),
+	snap := metrics.Snapshot{Host: s.cfg.Node, Version: s.version, Since: api.Moment(s.since), CertExpires: s.id.Expires(), EtcdExpires: s.witness.CertificateEnds(), EventsLost: s.kept.Lost(),
 		Supervision: s.sup.Sample()}
 	snap.Parts, snap.TokenExpires = status.Supervision, s.listTokenEnds()
 	var served []api.PairStatus

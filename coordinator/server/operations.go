@@ -213,8 +213,8 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, s.daemon.Cluster(r.Context()))
 }
 
-// forgetNode deletes a host that no longer runs from the witness's registry of hosts.
-func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
+// forgetHost deletes a host that no longer runs from the witness's registry of hosts.
+func (s *Server) forgetHost(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	reg := s.registry
 	switch {
@@ -228,7 +228,7 @@ func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), s.cfg.Arbiter.Limit())
 	defer cancel()
 	e := api.AuditEntry{What: "forget node", Who: caller(r), Args: map[string]any{"node": name}}
-	if err := s.audited(e, func(*api.AuditEntry) error { return reg.ForgetNode(ctx, name) }); err != nil {
+	if err := s.audited(e, func(*api.AuditEntry) error { return reg.ForgetHost(ctx, name) }); err != nil {
 		refuse(w, http.StatusBadGateway, err.Error())
 		return
 	}
@@ -285,8 +285,8 @@ func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) {
 	reply(w, http.StatusOK, entries)
 }
 
-// stopNode stops this daemon. It answers first, because the API ends with the daemon.
-func (s *Server) stopNode(w http.ResponseWriter, r *http.Request) {
+// stopHost stops this daemon. It answers first, because the API ends with the daemon.
+func (s *Server) stopHost(w http.ResponseWriter, r *http.Request) {
 	var req struct {
 		WithGuests bool `json:"with_guests"`
 	}

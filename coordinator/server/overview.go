@@ -46,25 +46,25 @@ type overviewCache struct {
 
 func (s *Server) overviewRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("GET /v1/overview", s.serveOverview)
-	register("GET /v1/overview/{name}/series", s.atNode(s.points))
-	register("GET /v1/overview/{name}/details", s.atNode(s.serveOptionalDetails))
+	register("GET /v1/overview/{name}/series", s.atQueriedHost(s.points))
+	register("GET /v1/overview/{name}/details", s.atQueriedHost(s.serveOptionalDetails))
 }
 
-// isFromNode reports whether another host has sent the request. A relayed request does not count:
+// isFromHost reports whether another host has sent the request. A relayed request does not count:
 // see serveRelayed.
-func isFromNode(r *http.Request) bool { return r.Context().Value(fromNode{}) != nil }
+func isFromHost(r *http.Request) bool { return r.Context().Value(fromHost{}) != nil }
 
-// atNode returns a handler that gets the response from the host in the query parameter "node".
+// atQueriedHost returns a handler that gets the response from the host in the query parameter "node".
 // Without that parameter, this host answers.
-func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
+func (s *Server) atQueriedHost(here http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		node := cmp.Or(r.URL.Query().Get("node"), s.cfg.Node)
-		if node == s.cfg.Node || isFromNode(r) {
+		host := cmp.Or(r.URL.Query().Get("node"), s.cfg.Node)
+		if host == s.cfg.Node || isFromHost(r) {
 			here(w, r)
 			return
 		}
 		var answer json.RawMessage
-		code, err := s.askNode(r.Context(), node, r.URL.RequestURI(), nil, &answer)
+		code, err := s.askHost(r.Context(), host, r.URL.RequestURI(), nil, &answer)
 		if err != nil {
 			refuse(w, http.StatusServiceUnavailable, err.Error())
 			return
@@ -73,18 +73,18 @@ func (s *Server) atNode(here http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// askNode sends a GET to another host, or a POST if request is not nil, and decodes the response
+// askHost sends a GET to another host, or a POST if request is not nil, and decodes the response
 // into answer. Its errors are worded for the web page.
-func (s *Server) askNode(ctx context.Context, node, path string, request, answer any) (code int, err error) {
-	if s.peers.Peer(node) == nil {
-		return 0, fmt.Errorf("host %s cannot be reached from host %s", node, s.cfg.Node)
+func (s *Server) askHost(ctx context.Context, host, path string, request, answer any) (code int, err error) {
+	if s.peers.Peer(host) == nil {
+		return 0, fmt.Errorf("host %s cannot be reached from host %s", host, s.cfg.Node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, overviewLimit)
 	defer cancel()
 	// Give up as soon as the host is lost, so that the page does not stall during a takeover.
 	go func() {
 		defer cancel()
-		for s.peers.Connected(node) && ctx.Err() == nil && s.ctx.Err() == nil {
+		for s.peers.Connected(host) && ctx.Err() == nil && s.ctx.Err() == nil {
 			time.Sleep(lookEvery)
 		}
 	}()
@@ -99,7 +99,7 @@ func (s *Server) askNode(ctx context.Context, node, path string, request, answer
 	if err != nil {
 		return 0, err
 	}
-	resp, err := s.peers.API(node).RoundTrip(r)
+	resp, err := s.peers.API(host).RoundTrip(r)
 	if err == nil {
 		defer resp.Body.Close()
 		err = json.NewDecoder(io.LimitReader(resp.Body, maxOverview)).Decode(answer)
@@ -108,21 +108,21 @@ func (s *Server) askNode(ctx context.Context, node, path string, request, answer
 	case err == nil:
 		return resp.StatusCode, nil
 	case ctx.Err() != nil:
-		return 0, fmt.Errorf("host %s does not answer", node)
+		return 0, fmt.Errorf("host %s does not answer", host)
 	}
-	return 0, fmt.Errorf("host %s does not answer: %w", node, err)
+	return 0, fmt.Errorf("host %s does not answer: %w", host, err)
 }
 
 // serveOverview answers a client with the overview of the whole site, and another host with this
 // host's share.
 func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
 	own := s.makeShare()
-	if isFromNode(r) {
+	if isFromHost(r) {
 		reply(w, http.StatusOK, own)
 		return
 	}
 	cluster := s.recallCluster()
-	shares := collectShares(listOtherNodes(&own, &cluster), func(host string) api.Overview { return s.fetchShare(r.Context(), host) })
+	shares := collectShares(listOtherHosts(&own, &cluster), func(host string) api.Overview { return s.fetchShare(r.Context(), host) })
 	reply(w, http.StatusOK, health.MergeShares(time.Now(), append([]api.Overview{own}, shares...), &cluster))
 }
 
@@ -133,9 +133,9 @@ func (s *Server) recallCluster() api.Cluster {
 	return c
 }
 
-// listOtherNodes returns the names of the other hosts: those that the witness knows, those to which
+// listOtherHosts returns the names of the other hosts: those that the witness knows, those to which
 // this host has links, and those of its VMs.
-func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
+func listOtherHosts(own *api.Overview, cluster *api.Cluster) []string {
 	names := map[string]bool{}
 	for _, n := range cluster.Nodes {
 		names[n.Name] = true
@@ -157,13 +157,13 @@ func listOtherNodes(own *api.Overview, cluster *api.Cluster) []string {
 
 // fetchShare asks another host for its share. The result always has exactly one entry in Hosts,
 // whose Problem is set if the host did not answer.
-func (s *Server) fetchShare(ctx context.Context, node string) (share api.Overview) {
-	code, err := s.askNode(ctx, node, "/v1/overview", nil, &share)
-	if err == nil && (code != http.StatusOK || len(share.Hosts) != 1 || share.Hosts[0].Name != node) {
-		err = errors.New("the answer of host " + node + " cannot be read")
+func (s *Server) fetchShare(ctx context.Context, host string) (share api.Overview) {
+	code, err := s.askHost(ctx, host, "/v1/overview", nil, &share)
+	if err == nil && (code != http.StatusOK || len(share.Hosts) != 1 || share.Hosts[0].Name != host) {
+		err = errors.New("the answer of host " + host + " cannot be read")
 	}
 	if err != nil {
-		return api.Overview{Hosts: []api.OverviewHost{{Name: node, Up: s.peers.Connected(node), Problem: err.Error()}}}
+		return api.Overview{Hosts: []api.OverviewHost{{Name: host, Up: s.peers.Connected(host), Problem: err.Error()}}}
 	}
 	return share
 }

@@ -162,7 +162,7 @@ func (s *Server) serveOptionalDetails(w http.ResponseWriter, q *http.Request) {
 // lack the bytes of the VM's output. A host that has no part in the VM does not get the clients'
 // requests either.
 func (s *Server) serveDetails(w http.ResponseWriter, q *http.Request, d *driver.Driver) {
-	from, passed := q.Context().Value(fromNode{}).(string)
+	from, passed := q.Context().Value(fromHost{}).(string)
 	isStranger := passed && !d.HasPart(from)
 	a := api.GuestDetails{Node: s.cfg.Node, Causes: d.Reports.Stats().Reports.ByCause, Settings: listSettings(d.Config())}
 	err := d.Reports.Read(report.Filter{Last: detailReports}, func(r *report.Report) error {

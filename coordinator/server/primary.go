@@ -32,9 +32,9 @@ import (
 // headerCaller names the original caller to the other host, for its audit log.
 const headerCaller = "Colod-Caller"
 
-// fromNode is the context's key for the name of the host that has sent a request. A client's
+// fromHost is the context's key for the name of the host that has sent a request. A client's
 // request has no such value.
-type fromNode struct{}
+type fromHost struct{}
 
 // primaryRoutes registers the routes that may be passed on, most of them to the primary's host.
 // They are served both to clients and to other hosts.
@@ -66,7 +66,7 @@ func (s *Server) atPrimary(here func(http.ResponseWriter, *http.Request, *driver
 func (s *Server) atPrimaryFor(session string, here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		rec := d.LastRecord()
-		from, isFromHost := r.Context().Value(fromNode{}).(string)
+		from, isFromHost := r.Context().Value(fromHost{}).(string)
 		switch {
 		case isFromHost && !d.HasPart(from):
 			s.refuseStranger(w, from, d)
@@ -92,7 +92,7 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		// A client's request is passed on only if the primary's host is connected. Another host's
 		// request always gets the checks of atPrimary.
-		if isFromNode(r) || s.peers.Peer(d.LastRecord().Primary) != nil {
+		if isFromHost(r) || s.peers.Peer(d.LastRecord().Primary) != nil {
 			there(w, r)
 		} else {
 			here(w, r)
@@ -102,8 +102,8 @@ func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 
 // whileConnected blocks until the host is no longer connected, isRight returns false, or ctx ends.
 // every is the time between two checks.
-func (s *Server) whileConnected(ctx context.Context, node string, every time.Duration, isRight func() bool) {
-	for s.peers.Connected(node) && isRight() {
+func (s *Server) whileConnected(ctx context.Context, host string, every time.Duration, isRight func() bool) {
+	for s.peers.Connected(host) && isRight() {
 		if bounded.Sleep(ctx, coarse.Shorten(every)) != nil {
 			return
 		}
@@ -200,10 +200,10 @@ type hostServer struct {
 	ended chan struct{}
 }
 
-// nodeConn is a connection from another host, with that host's name.
-type nodeConn struct {
+// hostConn is a connection from another host, with that host's name.
+type hostConn struct {
 	net.Conn
-	node string
+	host string
 }
 
 // newHostServer returns the server for other hosts. They can reach only the routes that are listed
@@ -230,10 +230,10 @@ func (s *Server) newHostServer() *hostServer {
 	n.http = &http.Server{
 		ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, ErrorLog: stdlog.New(debugLog{s.log}, "", 0),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, fromNode{}, c.(nodeConn).node)
+			return context.WithValue(ctx, fromHost{}, c.(hostConn).host)
 		},
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			who := api.AuditWho{Name: fmt.Sprintf("%s through host %s", r.Header.Get(headerCaller), r.Context().Value(fromNode{}))}
+			who := api.AuditWho{Name: fmt.Sprintf("%s through host %s", r.Header.Get(headerCaller), r.Context().Value(fromHost{}))}
 			mux.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 		}),
 	}
@@ -243,7 +243,7 @@ func (s *Server) newHostServer() *hostServer {
 // serveCD sends one of a VM's CD images to another host of that VM. The image may also be one that
 // the VM gets at its next start.
 func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	if from, _ := r.Context().Value(fromNode{}).(string); !d.HasPart(from) {
+	if from, _ := r.Context().Value(fromHost{}).(string); !d.HasPart(from) {
 		refuse(w, http.StatusForbidden, fmt.Sprintf("host %s is not a host of VM %s", from, d.Name()))
 		return
 	}
@@ -256,9 +256,9 @@ func (s *Server) serveCD(w http.ResponseWriter, r *http.Request, d *driver.Drive
 
 // AnswerHost takes a connection that another host has opened, and serves that host's requests on
 // it.
-func (s *Server) AnswerHost(conn net.Conn, node string) {
+func (s *Server) AnswerHost(conn net.Conn, host string) {
 	select {
-	case s.forHosts.conns <- nodeConn{conn, node}:
+	case s.forHosts.conns <- hostConn{conn, host}:
 	case <-s.forHosts.ended:
 		conn.Close()
 	}

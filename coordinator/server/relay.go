@@ -113,15 +113,15 @@ func (s *Server) relay(w http.ResponseWriter, r *http.Request, host string) {
 }
 
 // serveRelayed answers a request that another host has relayed, with the routes for clients. It
-// clears fromNode so that the request can still be passed on, and sets relayedBy so that it is not
+// clears fromHost so that the request can still be passed on, and sets relayedBy so that it is not
 // relayed again.
 func (s *Server) serveRelayed(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	from, _ := r.Context().Value(fromNode{}).(string)
+	from, _ := r.Context().Value(fromHost{}).(string)
 	if !d.HasPart(from) {
 		s.refuseStranger(w, from, d)
 		return
 	}
-	ctx := context.WithValue(context.WithValue(r.Context(), fromNode{}, nil), relayedBy{}, from)
+	ctx := context.WithValue(context.WithValue(r.Context(), fromHost{}, nil), relayedBy{}, from)
 	http.StripPrefix(relayPrefix, s.routes).ServeHTTP(w, r.WithContext(ctx))
 }
 
@@ -137,7 +137,7 @@ func (s *Server) checkAskedHere(r *http.Request, what string) error {
 // findHostOf returns the connected host that can best answer for a VM, or "".
 func (s *Server) findHostOf(ctx context.Context, name string) string {
 	own := api.Overview{Node: s.cfg.Node, Hosts: []api.OverviewHost{{Supervision: s.sup.Status()}}}
-	others := listOtherNodes(&own, new(s.recallCluster()))
+	others := listOtherHosts(&own, new(s.recallCluster()))
 	// The cached shares may lack a VM that is new, or a host that is slow.
 	for _, get := range []func(string) api.Overview{s.recallShare, func(host string) api.Overview { return s.fetchShare(ctx, host) }} {
 		if host := chooseHost(collectShares(others, get), name); host != "" {

@@ -57,7 +57,7 @@ type Options struct {
 	Roster      *roster.Roster
 	Peers       *peer.Set
 	Timeline    *events.Shared
-	Trial       *trial.Node
+	Trial       *trial.Trials
 	Witness     roster.Witness
 	Registry    registry.Registry // nil if this kind of witness has none
 	Config      *config.Config
@@ -78,7 +78,7 @@ type Server struct {
 	roster   *roster.Roster
 	peers    *peer.Set
 	timeline *events.Shared
-	trial    *trial.Node
+	trial    *trial.Trials
 	witness  roster.Witness
 	registry registry.Registry // nil if this kind of witness has none
 

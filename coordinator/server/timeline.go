@@ -14,7 +14,7 @@ import (
 // serveTimeline answers a client with the entries that its query selects. Another host gets all
 // entries, to merge them with its own.
 func (s *Server) serveTimeline(w http.ResponseWriter, r *http.Request) {
-	if isFromNode(r) {
+	if isFromHost(r) {
 		reply(w, http.StatusOK, s.timeline.All())
 		return
 	}

@@ -58,7 +58,7 @@ func (s *Server) inTurn(next http.HandlerFunc) http.HandlerFunc {
 			_ = json.Unmarshal(text, &change)
 		}
 		name := cmp.Or(r.PathValue("name"), change.Pair)
-		isHeldBySender := isFromNode(r) && r.Header.Get(headerTurn) != ""
+		isHeldBySender := isFromHost(r) && r.Header.Get(headerTurn) != ""
 		if !isHeldBySender && !change.Remove && s.roster.Driver(name) != nil {
 			ctx, cancel := context.WithCancel(r.Context())
 			defer cancel()
@@ -159,7 +159,7 @@ func (s *Server) takeRemoteTurn(ctx context.Context, d *driver.Driver, host stri
 // lendTurn gives another host the VM's turn until that host's request ends, or the host is lost.
 // Sending the response's header signals that it has the turn.
 func (s *Server) lendTurn(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
-	from, _ := r.Context().Value(fromNode{}).(string)
+	from, _ := r.Context().Value(fromHost{}).(string)
 	if !d.HasPart(from) {
 		refuse(w, http.StatusForbidden, "host "+from+" is not a host of VM "+d.Name())
 		return

@@ -44,7 +44,7 @@ func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 		return st
 	}
 	own := s.shareStatus(&st)
-	shares := collectShares(listOtherNodes(&own, &api.Cluster{}), s.recallShare)
+	shares := collectShares(listOtherHosts(&own, &api.Cluster{}), s.recallShare)
 	for _, g := range health.MergeShares(time.Now(), append([]api.Overview{own}, shares...), &api.Cluster{}).Guests {
 		for i := range st.Pairs {
 			if st.Pairs[i].Pair == g.Status.Pair {
@@ -56,19 +56,19 @@ func (s *Server) judgeStatus(st api.NodeStatus) api.NodeStatus {
 }
 
 // recallShare is fetchShare with a cache. A cached share counts only while its host is connected.
-func (s *Server) recallShare(node string) api.Overview {
+func (s *Server) recallShare(host string) api.Overview {
 	type dated struct {
 		api.Overview
 		at time.Time
 	}
-	isUp := s.peers.Connected(node)
+	isUp := s.peers.Connected(host)
 	if isUp {
-		c, _ := s.cache.shares.LoadOrStore(node, new(cached[dated]))
-		share := c.(*cached[dated]).getWithin(shareAge, shareAge, shareWait, func() dated { return dated{s.fetchShare(s.ctx, node), time.Now()} })
+		c, _ := s.cache.shares.LoadOrStore(host, new(cached[dated]))
+		share := c.(*cached[dated]).getWithin(shareAge, shareAge, shareWait, func() dated { return dated{s.fetchShare(s.ctx, host), time.Now()} })
 		// The cache returns an old share if the host is slow. Such a share counts as no answer.
 		if time.Since(share.at) <= 2*shareAge+shareWait && share.Hosts[0].Up {
 			return share.Overview
 		}
 	}
-	return api.Overview{Hosts: []api.OverviewHost{{Name: node, Up: isUp, Problem: "host " + node + " does not answer"}}}
+	return api.Overview{Hosts: []api.OverviewHost{{Name: host, Up: isUp, Problem: "host " + host + " does not answer"}}}
 }

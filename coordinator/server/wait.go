@@ -25,15 +25,15 @@ const beginWithin = 2 * time.Second
 func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 	var q hostapi.WaitRequest
 	s.onPair(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
-		if from, isFromHost := r.Context().Value(fromNode{}).(string); isFromHost && !d.HasPart(from) {
+		if from, isFromHost := r.Context().Value(fromHost{}).(string); isFromHost && !d.HasPart(from) {
 			return hostapi.WaitAnswer{}, nil
 		}
 		a, o := hostapi.WaitAnswer{Busy: s.explainBusy(d, q.For)}, s.findOperations(d.Name())
 		switch primary, lastLetGo, now := d.LastRecord().Primary, o.letGo.Load(), time.Now(); {
 		// The VM is busy here, so the command waits. Done means that no command follows.
 		case a.Busy != "" && !q.Done:
-		case primary != s.cfg.Node && !isFromNode(r):
-			_, _ = s.askNode(ctx, primary, r.URL.RequestURI(), q, &a)
+		case primary != s.cfg.Node && !isFromHost(r):
+			_, _ = s.askHost(ctx, primary, r.URL.RequestURI(), q, &a)
 		// The next waiting command need not wait for beginWithin.
 		case q.Done:
 			o.letGo.Store(nil)

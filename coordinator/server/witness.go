@@ -99,12 +99,12 @@ type witnessSite struct {
 
 // Ask sends a move to one host, which may be this one, and returns that host's report. A nil move
 // only asks for the report.
-func (ws witnessSite) Ask(ctx context.Context, node string, move *witnessmove.Move) (report witnessmove.Report, err error) {
+func (ws witnessSite) Ask(ctx context.Context, host string, move *witnessmove.Move) (report witnessmove.Report, err error) {
 	s := ws.s
-	switch peer := s.peers.Peer(node); {
-	case node == s.cfg.Node:
+	switch peer := s.peers.Peer(host); {
+	case host == s.cfg.Node:
 		return s.daemon.AnswerWitness(ctx, move)
-	case peer == nil && s.peers.Connected(node):
+	case peer == nil && s.peers.Connected(host):
 		return report, errors.New("it has only just connected; try again")
 	case peer == nil:
 		return report, witnessmove.ErrAbsent
@@ -115,7 +115,7 @@ func (ws witnessSite) Ask(ctx context.Context, node string, move *witnessmove.Mo
 		return report, err
 	}
 	r.Header.Set(headerCaller, ws.who.Name)
-	resp, err := s.peers.API(node).RoundTrip(r)
+	resp, err := s.peers.API(host).RoundTrip(r)
 	if err != nil {
 		return report, fmt.Errorf("%w; when it answers, run again: colod witness accept", err)
 	}

@@ -22,7 +22,7 @@ import (
 // unless colod has ended by then, and w.chance(n) is a random failure, once in n times.
 
 // show logs an event or action in the story, except those that come all the time.
-func (n *node) show(dir string, x any) {
+func (n *host) show(dir string, x any) {
 	if !n.w.opt.Trace {
 		return
 	}
@@ -49,7 +49,7 @@ func (n *node) show(dir string, x any) {
 }
 
 // act carries out one action of the pair machine, as the driver does.
-func (n *node) act(a pair.Action) {
+func (n *host) act(a pair.Action) {
 	w := n.w
 	n.show("->", a)
 	switch a := a.(type) {
@@ -253,7 +253,7 @@ func errIf(bad bool) string {
 
 // onQEMU runs fn on QEMU's lane, after a delay between lo and hi ns. The pair machine gets the
 // event that fn returns.
-func (n *node) onQEMU(lo, hi int64, fn func() pair.Event) {
+func (n *host) onQEMU(lo, hi int64, fn func() pair.Event) {
 	n.qemuLane.do(func(done func()) {
 		n.colod(n.w.between(lo, hi), func() {
 			ev := fn()
@@ -267,7 +267,7 @@ func (n *node) onQEMU(lo, hi int64, fn func() pair.Event) {
 
 // onMonitor runs a command on QEMU's monitor. Now and then the command takes effect, but colod gets
 // an error.
-func (n *node) onMonitor(do func(*qemu), ev func(err string) pair.Event) {
+func (n *host) onMonitor(do func(*qemu), ev func(err string) pair.Event) {
 	n.onQEMU(100*us, 2*ms, func() pair.Event {
 		v := n.qemu
 		if v == nil || !v.alive || v.frozen {
@@ -279,7 +279,7 @@ func (n *node) onMonitor(do func(*qemu), ev func(err string) pair.Event) {
 }
 
 // onPath carries out a job on the data path's lane; job has to call reply, now or later.
-func (n *node) onPath(job func(reply func(error)), ev func(err string) pair.Event) {
+func (n *host) onPath(job func(reply func(error)), ev func(err string) pair.Event) {
 	n.pathLane.do(func(done func()) {
 		n.colod(n.w.between(20*us, 500*us), func() {
 			answered := false
@@ -303,7 +303,7 @@ func (n *node) onPath(job func(reply func(error)), ev func(err string) pair.Even
 }
 
 // launch starts a QEMU, which either boots the VM or waits for the state of the primary.
-func (n *node) launch(a pair.LaunchQEMU) {
+func (n *host) launch(a pair.LaunchQEMU) {
 	w := n.w
 	s := n.sess
 	n.onQEMU(30*ms, 200*ms, func() pair.Event {
@@ -384,7 +384,7 @@ func (v *qemu) reset() {
 
 // free ends COLO on this host. A secondary may find that the last checkpoint has arrived
 // completely, and then reports that to its data path.
-func (n *node) free(a pair.FreeQEMU) {
+func (n *host) free(a pair.FreeQEMU) {
 	w := n.w
 	s := n.sess
 	n.freed, n.freeing = false, true
@@ -422,14 +422,14 @@ func (n *node) free(a pair.FreeQEMU) {
 }
 
 // quietCOLO reports whether no checkpoint is under way that this secondary could still load.
-func (n *node) quietCOLO(s *session) bool {
+func (n *host) quietCOLO(s *session) bool {
 	v := n.qemu
 	return v != nil && v.ckpt == nil && v.loads == s.told
 }
 
 // speak releases the VM's output without comparison, by whichever method fits the data path's
 // present role.
-func (n *node) speak(a pair.Speak) {
+func (n *host) speak(a pair.Speak) {
 	w := n.w
 	s := n.sess
 	// isUntouched says that the takeover has failed before it changed the data path.
@@ -485,7 +485,7 @@ func (n *node) speak(a pair.Speak) {
 }
 
 // now turns a method of the data path into a function that returns the method's result directly.
-func (n *node) now(f func(*proxy.Proxy, context.Context) error) func() error {
+func (n *host) now(f func(*proxy.Proxy, context.Context) error) func() error {
 	return func() (err error) {
 		n.px.Do(func(e error) { err = e }, func(ctx context.Context, p *proxy.Proxy) error { return f(p, ctx) })
 		return err
@@ -494,7 +494,7 @@ func (n *node) now(f func(*proxy.Proxy, context.Context) error) func() error {
 
 // runUnprotected calls the data path's RunUnprotected. Before, it restores the rewritten connections that an earlier
 // run of colod has saved for this QEMU.
-func (n *node) runUnprotected() error {
+func (n *host) runUnprotected() error {
 	if v := n.qemu; v != nil && v.adjusted != nil && n.role() == "idle" {
 		err := n.now(func(p *proxy.Proxy, ctx context.Context) error {
 			if err := p.RestoreAdjusted(ctx, v.adjusted); err != nil {
@@ -510,12 +510,12 @@ func (n *node) runUnprotected() error {
 }
 
 // connectPath joins the data paths of both hosts.
-func (n *node) connectPath(a pair.Link) {
+func (n *host) connectPath(a pair.Link) {
 	w := n.w
 	s := n.sess
 	n.onPath(func(reply func(error)) {
 		n.colod(w.between(200*us, 4*ms), func() {
-			o := n.partnerNode()
+			o := n.partnerHost()
 			// The link needs the same living session on both hosts, and a connection between them.
 			if s == nil || s.cut || s.name != a.Session || o == nil || !n.reachable(o) || o.sess == nil || o.sess.name != a.Session || o.sess.cut ||
 				w.chance(20) {
@@ -555,7 +555,7 @@ func key(session string) (k [16]byte) {
 }
 
 // hold makes both data paths hold everything, for as long as the session lives.
-func (n *node) hold(a pair.Hold) {
+func (n *host) hold(a pair.Hold) {
 	s := n.sess
 	n.onPath(func(reply func(error)) {
 		if s == nil || s.cut {
@@ -576,7 +576,7 @@ func (n *node) hold(a pair.Hold) {
 }
 
 // copyVM makes the first copy of the VM into the other host's QEMU. The primary keeps running.
-func (n *node) copyVM(a pair.Copy) {
+func (n *host) copyVM(a pair.Copy) {
 	w := n.w
 	s := n.sess
 	n.qemuLane.do(func(done func()) {
@@ -634,7 +634,7 @@ func (n *node) copyVM(a pair.Copy) {
 }
 
 // trigger asks QEMU for a checkpoint.
-func (n *node) trigger(a pair.Trigger) {
+func (n *host) trigger(a pair.Trigger) {
 	w := n.w
 	n.onQEMU(100*us, ms, func() pair.Event {
 		v := n.qemu
@@ -655,7 +655,7 @@ func (n *node) trigger(a pair.Trigger) {
 }
 
 // choose picks the first ready host for the secondary. Hosts that failed lately come last.
-func (n *node) choose(a pair.Choose) {
+func (n *host) choose(a pair.Choose) {
 	w := n.w
 	n.colod(w.between(us, 5*ms), func() {
 		ev := pair.Chosen{Op: a.Op}
@@ -673,27 +673,27 @@ func (n *node) choose(a pair.Choose) {
 }
 
 // fence switches a host off.
-func (n *node) fence(a pair.Fence) {
+func (n *host) fence(a pair.Fence) {
 	w := n.w
 	n.colod(w.between(10*ms, sec), func() {
-		o := w.byName(a.Node)
+		o := w.byName(a.Host)
 		if o == nil || o == n {
-			w.fail("model", "%s fences %q", n.name, a.Node)
+			w.fail("model", "%s fences %q", n.name, a.Host)
 			return
 		}
 		if w.chance(4) {
-			n.step(pair.FencedNode{Op: a.Op, Err: "no answer from the power switch"})
+			n.step(pair.FencedHost{Op: a.Op, Err: "no answer from the power switch"})
 			return
 		}
 		o.crash()
 		w.after(w.between(sec, 3*sec), o.boot)
-		n.step(pair.FencedNode{Op: a.Op})
+		n.step(pair.FencedHost{Op: a.Op})
 	})
 }
 
 // exit ends colod in order. An unprotected primary leaves its traffic to the kernel, unless
 // connections remain that survived a takeover. Their table is on the disk then.
-func (n *node) exit() {
+func (n *host) exit() {
 	n.exited = true
 	if v := n.qemu; v != nil && v.unsaved {
 		v.adjusted, v.unsaved = v.saving, false
@@ -714,7 +714,7 @@ func (n *node) exit() {
 }
 
 // powerOff lets the VM shut itself down. QEMU reports that before it exits.
-func (n *node) powerOff() {
+func (n *host) powerOff() {
 	v := n.qemu
 	if v == nil || !v.running() {
 		return
@@ -751,7 +751,7 @@ func (w *world) guestLost() {
 const wishedStart = 1 << 60
 
 // startWished asks the pair machine to start the VM, if the stored wish says that the start is due.
-func (n *node) startWished() {
+func (n *host) startWished() {
 	if n.isStartDue {
 		n.post(pair.Ask{ID: wishedStart, Op: pair.OpStart, Wished: true})
 	}

@@ -38,7 +38,7 @@ type transfer struct {
 // planCheckpoint chooses as the driver does. Now and then it is wrong about whether the epoch is
 // buffered, as the driver may be. In a buffered epoch, output is not compared but waits for the
 // checkpoint, so the secondary's relay need not wait for its data path.
-func (n *node) planCheckpoint(a pair.Hold) relayPlan {
+func (n *host) planCheckpoint(a pair.Hold) relayPlan {
 	w := n.w
 	p := relayPlan{early: true, await: a.N, ahead: w.rnd(4) != 0}
 	if wrong := w.rnd(8) == 0; n.buffers != wrong {
@@ -107,7 +107,7 @@ func (v *qemu) breakRelay() {
 
 // coverAhead releases the covered output at the secondary's true RECEIVED, and reports to the pair
 // machine at LOADED.
-func (n *node) coverAhead(a pair.Cover, s *session) {
+func (n *host) coverAhead(a pair.Cover, s *session) {
 	w, t := n.w, s.transfer
 	var isEndAsked, covered bool
 	var err error
@@ -141,14 +141,14 @@ func (v *qemu) isLoading() bool {
 }
 
 // mustAwaitLoad reports whether it is too early for a takeover to touch the overlays.
-func (n *node) mustAwaitLoad() bool {
+func (n *host) mustAwaitLoad() bool {
 	m := n.w.opt.Mutation
 	return n.qemu.isLoading() && m != OldOverlays && m != OldState
 }
 
 // awaitLoad is the first step of FreeQEMU: it waits until the received checkpoint is loaded. It gives
 // up on a QEMU that hangs, and FreeQEMU fails then.
-func (n *node) awaitLoad(done func()) {
+func (n *host) awaitLoad(done func()) {
 	if n.mustAwaitLoad() && !n.qemu.frozen {
 		n.colod(2*ms, func() { n.awaitLoad(done) })
 		return

@@ -40,7 +40,7 @@ func strikeWhileAhead(w *world, kind string) {
 		w.peace()
 		return
 	default:
-		w.strike(kind, []*node{sp, sp, se}[w.rnd(3)], w.between(0, 3*sec))
+		w.strike(kind, []*host{sp, sp, se}[w.rnd(3)], w.between(0, 3*sec))
 	}
 	w.lives(kind)
 }

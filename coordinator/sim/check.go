@@ -21,7 +21,7 @@ import (
 
 // released checks a frame that leaves a host, and delivers it to its client. byKernel says that the
 // frame has bypassed the data path.
-func (w *world) released(n *node, b []byte, byKernel bool) {
+func (w *world) released(n *host, b []byte, byKernel bool) {
 	if !n.powered {
 		return
 	}
@@ -79,7 +79,7 @@ func (w *world) tellsNew(b []byte, p *frame.Parsed) bool {
 // checkAuthority checks a host that releases output without comparison. The ownership record must
 // name it as primary. The record must name no secondary, unless that secondary has ended its copy
 // and sent its waiver.
-func (w *world) checkAuthority(n *node) {
+func (w *world) checkAuthority(n *host) {
 	r := n.record()
 	s := w.byName(r.Secondary)
 	waived := s != nil && s.waived && (s.qemu == nil || !s.qemu.alive)
@@ -103,7 +103,7 @@ func (w *world) checkAlone() {
 		w.checkOnePrimary()
 	}
 	hostsAlone := 0
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		// Output leaves without comparison if the kernel carries it, if the VM is unprotected, or
 		// if a primary has not had its first checkpoint yet.
 		if v := n.qemu; v != nil && v.alive && (n.mode == netfilter.Pass || n.role() == "solo" || n.role() == "primary" && !n.px.Armed()) {
@@ -122,7 +122,7 @@ func (w *world) checkAlone() {
 }
 
 // secondary returns the host whose secondary may take over from n, or nil.
-func (w *world) secondary(n *node) *node {
+func (w *world) secondary(n *host) *host {
 	r := &w.arb.rec
 	if r.Primary != n.name || r.Secondary == "" {
 		return nil
@@ -142,7 +142,7 @@ func (w *world) secondary(n *node) *node {
 // checkSegment checks a TCP segment that n releases. The segment must agree with all that was
 // released of its stream before. If a secondary could take over, the segment must also be safe for
 // that: see the two commit rules below. Offsets count from the first byte after the SYN.
-func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
+func (w *world) checkSegment(n *host, b []byte, p *frame.Parsed, alone bool) {
 	f := w.flows[p.DstPort]
 	// A forced start may use an old copy, of which the operator was warned.
 	if f == nil || f.lost || w.forced || w.past.doubtful {
@@ -226,7 +226,7 @@ func (w *world) checkSegment(n *node, b []byte, p *frame.Parsed, alone bool) {
 }
 
 // checkBytes checks that each position of a stream is always released with the same byte.
-func (w *world) checkBytes(n *node, f *flow, off uint32, pay []byte) {
+func (w *world) checkBytes(n *host, f *flow, off uint32, pay []byte) {
 	if end := int(off) + len(pay); end > len(f.hist) {
 		f.hist = append(f.hist, make([]byte, end-len(f.hist))...)
 		f.known = append(f.known, make([]bool, end-len(f.known))...)
@@ -246,7 +246,7 @@ func (w *world) checkBytes(n *node, f *flow, off uint32, pay []byte) {
 // have released. n.emitting is set while the former secondary sends the output that was not
 // released. n.told marks the datagrams whose release was reported to n. w.grams counts how often
 // the request was sent, because a repeated request may be answered twice.
-func (w *world) checkDatagram(n *node, b []byte, p *frame.Parsed) {
+func (w *world) checkDatagram(n *host, b []byte, p *frame.Parsed) {
 	if len(b) < headLen+12 {
 		return
 	}
@@ -265,7 +265,7 @@ func (w *world) checkDatagram(n *node, b []byte, p *frame.Parsed) {
 }
 
 // ackAtOnce is the mutation that releases an acknowledgement before the input log has the bytes.
-func (w *world) ackAtOnce(n *node, b []byte) {
+func (w *world) ackAtOnce(n *host, b []byte) {
 	var p frame.Parsed
 	frame.Parse(b, &p)
 	f := w.flows[p.DstPort]
@@ -280,7 +280,7 @@ func (w *world) ackAtOnce(n *node, b []byte) {
 }
 
 // role returns the role of the host's data path, or "down" while colod does not run.
-func (n *node) role() string {
+func (n *host) role() string {
 	if !n.up || n.px == nil {
 		return "down"
 	}
@@ -288,4 +288,4 @@ func (n *node) role() string {
 }
 
 // armed reports whether the data path releases only output that both copies have sent.
-func (n *node) armed() bool { return n.mode != netfilter.Pass && n.role() == "primary" && n.px.Armed() }
+func (n *host) armed() bool { return n.mode != netfilter.Pass && n.role() == "primary" && n.px.Armed() }

@@ -43,7 +43,7 @@ type flow struct {
 	fin    int64  // offset of the VM's FIN; -1: none yet
 
 	// client bytes that reached each host over the data paths' link, in this session
-	got [maxNodes][]span
+	got [maxHosts][]span
 }
 
 // synTries is the time after which a client first repeats its SYN, in ns.
@@ -223,7 +223,7 @@ func (c *client) carry(b []byte) {
 			w.lanAt.port(b)
 			return
 		}
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			n.port(w.mem.copy(b))
 		}
 	})
@@ -233,14 +233,14 @@ func (c *client) carry(b []byte) {
 // for a while.
 func (c *client) whoHas() {
 	w := c.w
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		b := arp(w, c.i, false)
 		w.after(w.plan.lan, func() { n.port(b) })
 	}
 }
 
 // port delivers a client's frame to a host.
-func (n *node) port(b []byte) {
+func (n *host) port(b []byte) {
 	if n.unplugged {
 		return
 	}
@@ -386,7 +386,7 @@ func (c *client) datagrams() {
 	w := c.w
 	w.grams = append(w.grams, 1)
 	id := uint32(len(w.grams) - 1)
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		n.told = append(n.told, false)
 	}
 	pay := []byte{byte(id >> 24), byte(id >> 16), byte(id >> 8), byte(id), 1, 2, 3, 4}

@@ -11,10 +11,10 @@ import (
 func (w *world) crashGuest() {
 	kind := []pair.CrashKind{pair.CrashPanic, pair.CrashHang}[w.rnd(2)]
 	// the host whose copy alone crashes; a number beyond the hosts stands for all copies
-	only := w.rnd(2 * len(w.nodes))
+	only := w.rnd(2 * len(w.hosts))
 	w.crashedAt = w.now
-	for i, n := range w.nodes {
-		if v := n.qemu; v != nil && (only >= len(w.nodes) || only == i) {
+	for i, n := range w.hosts {
+		if v := n.qemu; v != nil && (only >= len(w.hosts) || only == i) {
 			w.after(w.between(0, 300*ms), func() { v.crash(kind) })
 		}
 	}

@@ -41,7 +41,7 @@ func (s *sock) Close() error           { s.q = nil; return nil }
 
 // devices are what the data path of one run of colod uses.
 type devices struct {
-	n   *node
+	n   *host
 	tap *sock
 	up  *sock // on the uplink, which leads to the clients
 }
@@ -89,7 +89,7 @@ const (
 
 // outlet sends frames out of a device.
 type outlet struct {
-	n   *node
+	n   *host
 	tap bool // the device is the tap, and not the uplink
 }
 
@@ -120,7 +120,7 @@ func (seam) Close() error { return nil }
 
 // fromGuest takes a frame that the VM sends on this host. The packet socket sees it, and then the
 // kernel passes it on or drops it.
-func (n *node) fromGuest(b []byte) {
+func (n *host) fromGuest(b []byte) {
 	w := n.w
 	n.wallLast = max(n.wall(), 1)
 	if w.opt.Verbose {
@@ -143,7 +143,7 @@ func (n *node) fromGuest(b []byte) {
 }
 
 // fromLAN takes a client's frame that reaches this host's port.
-func (n *node) fromLAN(b []byte) {
+func (n *host) fromLAN(b []byte) {
 	if !n.powered {
 		return
 	}
@@ -160,10 +160,10 @@ func (n *node) fromLAN(b []byte) {
 
 // copyFrame returns a copy of b, because the VM's device and the socket may each change their
 // frame.
-func copyFrame(n *node, b []byte) []byte { return n.w.mem.copy(b) }
+func copyFrame(n *host, b []byte) []byte { return n.w.mem.copy(b) }
 
 // toGuest puts a frame into the tap.
-func (n *node) toGuest(b []byte) {
+func (n *host) toGuest(b []byte) {
 	w := n.w
 	if n.dev != nil && n.up && n.dev.tap != nil && !n.dev.tap.inputOnly {
 		n.dev.tap.q = append(n.dev.tap.q, capture{w.mem.copy(b), n.wall(), true})
@@ -185,7 +185,7 @@ func (n *node) toGuest(b []byte) {
 }
 
 // turnSoon schedules a turn of the data path, in which it handles what has arrived.
-func (n *node) turnSoon() {
+func (n *host) turnSoon() {
 	if n.turning || !n.up {
 		return
 	}
@@ -195,7 +195,7 @@ func (n *node) turnSoon() {
 
 // turn lets the data path work until nothing waits in its sockets or on its link, 1000 times at
 // most.
-func (n *node) turn() {
+func (n *host) turn() {
 	n.turning = false
 	for range 1000 {
 		n.px.Turn()
@@ -210,7 +210,7 @@ func (n *node) turn() {
 }
 
 // armPath schedules a turn for the data path's next timer.
-func (n *node) armPath() {
+func (n *host) armPath() {
 	next := n.px.Next()
 	if next == 0 {
 		n.pathAt = 0
@@ -230,7 +230,7 @@ func (n *node) armPath() {
 }
 
 // pathEvent takes an event of the data path.
-func (n *node) pathEvent(ev proxy.Event) {
+func (n *host) pathEvent(ev proxy.Event) {
 	switch ev := ev.(type) {
 	case proxy.Diverged:
 		n.w.stats.Divergences++

@@ -29,7 +29,7 @@ var faults = []string{
 
 // fault makes one thing happen at any moment.
 func (w *world) fault() {
-	n := w.nodes[w.rnd(len(w.nodes))]
+	n := w.hosts[w.rnd(len(w.hosts))]
 	duration := w.between(5*ms, 4*sec)
 	w.anyMoment()
 	// In one story of five, the operator sometimes releases the VM from colod.
@@ -45,7 +45,7 @@ func (w *world) fault() {
 // it.
 func (w *world) anyMoment() {
 	if w.rnd(2) == 0 {
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			if n.awake() {
 				n.step(pair.Diverged{Reason: "payload"})
 			}
@@ -57,8 +57,8 @@ func (w *world) anyMoment() {
 // strike causes a fault at n, and repairs it after duration ns. A fault that needs a second host
 // uses a random one, o. Any kind without a case of its own is an operation that an operator asks of
 // n.
-func (w *world) strike(kind string, n *node, duration int64) {
-	o := w.nodes[(n.i+1+w.rnd(w.plan.nodes-1))%w.plan.nodes]
+func (w *world) strike(kind string, n *host, duration int64) {
+	o := w.hosts[(n.i+1+w.rnd(w.plan.hosts-1))%w.plan.hosts]
 	w.stats.Faults++
 	w.mendedAt = max(w.mendedAt, w.now+duration)
 	w.logf("FAULT: %s at %s, with %s, for %v", kind, n.name, o.name, time.Duration(duration))
@@ -80,7 +80,7 @@ func (w *world) strike(kind string, n *node, duration int64) {
 	case "half a partition":
 		w.part(n, o, true, false, duration)
 	case "isolation":
-		for _, x := range w.nodes {
+		for _, x := range w.hosts {
 			if x != n {
 				w.part(n, x, true, true, duration)
 			}
@@ -147,7 +147,7 @@ func (w *world) strike(kind string, n *node, duration int64) {
 		w.pausedOnPurpose = true
 		ask(pair.Ask{ID: 1, Op: pair.OpPause})
 		w.after(duration, func() {
-			for _, x := range w.nodes {
+			for _, x := range w.hosts {
 				w.ask(x, pair.Ask{ID: 2, Op: pair.OpCont})
 			}
 		})
@@ -192,7 +192,7 @@ func (w *world) strike(kind string, n *node, duration int64) {
 
 // quit stops colod in order, and starts it again later. If the test has set w.rest, the story fails
 // unless colod has ended by then. Otherwise a colod that still runs is killed.
-func (n *node) quit(later int64) {
+func (n *host) quit(later int64) {
 	w := n.w
 	if !n.awake() {
 		return
@@ -211,7 +211,7 @@ func (n *node) quit(later int64) {
 
 // freeze makes QEMU hang for d ns. If told is set, colod's supervision reports that every two
 // seconds.
-func (n *node) freeze(d int64, told bool) {
+func (n *host) freeze(d int64, told bool) {
 	v := n.qemu
 	if v == nil || !v.alive {
 		return
@@ -235,13 +235,13 @@ func (n *node) freeze(d int64, told bool) {
 }
 
 // pull unplugs a host's cable to the clients for d ns.
-func (w *world) pull(n *node, d int64) {
+func (w *world) pull(n *host, d int64) {
 	n.unplug(true)
 	w.mendedAt = max(w.mendedAt, w.now+d)
 	w.after(d, func() { n.unplug(false) })
 }
 
-func (n *node) unplug(out bool) {
+func (n *host) unplug(out bool) {
 	if n.w.opt.Trace && n.unplugged != out {
 		n.w.logf("cable of %s to the clients is out: %t", n.name, out)
 	}
@@ -250,7 +250,7 @@ func (n *node) unplug(out bool) {
 }
 
 // tellNetwork reports the state of the cable to the pair machine.
-func (n *node) tellNetwork() {
+func (n *host) tellNetwork() {
 	ev := pair.Network{}
 	if n.unplugged {
 		ev = pair.Network{Lost: 1, Why: "lan0 has no carrier"}
@@ -259,8 +259,8 @@ func (n *node) tellNetwork() {
 }
 
 // off reports whether no host but n has power.
-func (w *world) off(n *node) bool {
-	for _, o := range w.nodes {
+func (w *world) off(n *host) bool {
+	for _, o := range w.hosts {
 		if o != n && o.powered {
 			return false
 		}
@@ -269,7 +269,7 @@ func (w *world) off(n *node) bool {
 }
 
 // migration simulates a migration that another program starts over QMP, and that fails after d ns.
-func (w *world) migration(n *node, d int64) {
+func (w *world) migration(n *host, d int64) {
 	v := n.qemu
 	if v == nil || !v.alive {
 		return
@@ -284,7 +284,7 @@ func (w *world) migration(n *node, d int64) {
 }
 
 // saveMemory lets the VM run unprotected while its memory is saved for a snapshot.
-func (w *world) saveMemory(n *node, d int64) {
+func (w *world) saveMemory(n *host, d int64) {
 	n.colod(0, func() {
 		n.step(pair.Saving{On: true})
 		n.step(pair.Ask{ID: 1, Op: pair.OpAlone})
@@ -293,7 +293,7 @@ func (w *world) saveMemory(n *node, d int64) {
 }
 
 // ask gives an operator's request to a host.
-func (w *world) ask(n *node, a pair.Ask) {
+func (w *world) ask(n *host, a pair.Ask) {
 	w.overruled = w.overruled || a.Op == pair.OpForce || a.Op == pair.OpStart && a.Force
 	w.logf("OPERATOR asks %s to %s %s", n.name, a.Op, a.Target)
 	if n.awake() {
@@ -302,7 +302,7 @@ func (w *world) ask(n *node, a pair.Ask) {
 }
 
 // part cuts one or both directions between two hosts for d ns.
-func (w *world) part(n, o *node, there, back bool, d int64) {
+func (w *world) part(n, o *host, there, back bool, d int64) {
 	w.cut[n.i][o.i] = w.cut[n.i][o.i] || there
 	w.cut[o.i][n.i] = w.cut[o.i][n.i] || back
 	w.links()
@@ -314,7 +314,7 @@ func (w *world) part(n, o *node, there, back bool, d int64) {
 }
 
 // pause stops the whole host for d ns. Afterwards it continues where it stopped.
-func (n *node) pause(d int64) {
+func (n *host) pause(d int64) {
 	if !n.powered || n.paused {
 		return
 	}
@@ -323,7 +323,7 @@ func (n *node) pause(d int64) {
 	n.w.after(d, n.unpause)
 }
 
-func (n *node) unpause() {
+func (n *host) unpause() {
 	if !n.paused {
 		return
 	}
@@ -333,7 +333,7 @@ func (n *node) unpause() {
 	n.w.links()
 }
 
-func (n *node) wakeColod() {
+func (n *host) wakeColod() {
 	if !n.asleep {
 		return
 	}
@@ -346,7 +346,7 @@ func (n *node) wakeColod() {
 // states describes the ownership record and the state of all hosts, for a failure's message.
 func (w *world) states() string {
 	s := fmt.Sprintf("record: %v", w.arb.rec)
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		s += "; " + n.name + ": "
 		switch {
 		case !n.powered:

@@ -50,7 +50,7 @@ func eachKindWithSeeds(t *testing.T, kinds []string, first, seeds uint64, story 
 func (w *world) protect() {
 	w.plan.pause, w.rest = 2*sec, 6*sec
 	w.begin()
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		w.after(w.between(0, sec), n.start)
 	}
 	w.protected("a fresh pair", 60*sec)
@@ -75,11 +75,11 @@ func (w *world) lives(kind string, mayDie ...string) {
 	}
 }
 
-func (w *world) anyNode() *node { return w.nodes[w.rnd(len(w.nodes))] }
+func (w *world) anyHost() *host { return w.hosts[w.rnd(len(w.hosts))] }
 
 // pair returns the hosts of a protected VM: the primary and the secondary.
-func (w *world) pair() (primary, secondary *node) {
-	for _, n := range w.nodes {
+func (w *world) pair() (primary, secondary *host) {
+	for _, n := range w.hosts {
 		switch n.m.Role() {
 		case pair.Primary:
 			primary = n
@@ -91,7 +91,7 @@ func (w *world) pair() (primary, secondary *node) {
 }
 
 // either is one host of a protected VM, and the other one.
-func (w *world) either() (n, o *node) {
+func (w *world) either() (n, o *host) {
 	n, o = w.pair()
 	if w.rnd(2) == 0 {
 		return o, n
@@ -106,7 +106,7 @@ func TestOneFault(t *testing.T) {
 	eachKind(t, kinds, func(w *world, kind string) {
 		w.protect()
 		w.anyMoment()
-		w.strike(kind, w.anyNode(), w.between(0, 3*sec))
+		w.strike(kind, w.anyHost(), w.between(0, 3*sec))
 		w.run(w.mendedAt, nil)
 		w.lives(kind)
 	})
@@ -118,7 +118,7 @@ func TestOneFault(t *testing.T) {
 func TestSlowIsNotLost(t *testing.T) {
 	kinds := []string{"kill vm", "kill node", "node returns", "both slow", "kill colod", "alone", "alone, colod returns", "in a copy"}
 	eachKind(t, kinds, func(w *world, kind string) {
-		w.plan.nodes = 2
+		w.plan.hosts = 2
 		w.protect()
 		w.anyMoment()
 		n, o := w.either()
@@ -174,9 +174,9 @@ func TestOneFaultInSwitchover(t *testing.T) {
 	eachKind(t, inTheMiddle, func(w *world, kind string) {
 		w.protect()
 		sp, _ := w.pair()
-		w.ask(w.anyNode(), pair.Ask{ID: 1, Op: pair.OpSwitchover})
+		w.ask(w.anyHost(), pair.Ask{ID: 1, Op: pair.OpSwitchover})
 		w.run(w.now+w.between(0, 150*ms), nil)
-		w.strike(kind, w.anyNode(), w.between(0, 3*sec))
+		w.strike(kind, w.anyHost(), w.between(0, 3*sec))
 		w.run(w.now+10*sec, nil)
 		w.continueKept()
 		w.lives(kind, "kill vm", "kill node")
@@ -210,7 +210,7 @@ func TestTargetLost(t *testing.T) {
 
 // ended says that nothing of the VM is under colod's care any more, and that all hosts know it.
 func (w *world) ended() bool {
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if n.m.State() != pair.Stopped || n.qemu != nil && n.qemu.alive && !n.qemu.loose {
 			return false
 		}
@@ -292,7 +292,7 @@ func TestPlannedEnd(t *testing.T) {
 		n, _ := w.pair()
 		op, elsewhere := strings.CutSuffix(kind, " on any node")
 		if elsewhere {
-			n = w.anyNode()
+			n = w.anyHost()
 		}
 		// only then it can power itself off
 		w.run(w.now+sec, func() bool { return n.qemu == nil || n.qemu.running() })
@@ -305,7 +305,7 @@ func TestPlannedEnd(t *testing.T) {
 		if !w.ended() || w.stats.Lost > 0 {
 			w.fail("progress", "the guest does not stay ended: %s", w.states())
 		}
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			if op == "delete" && !(n.m.Deleted() && n.forgot) {
 				w.fail("progress", "%s does not know that the guest was deleted", n.name)
 			}
@@ -358,14 +358,14 @@ func TestHostEndKeepsTheGuest(t *testing.T) {
 func TestBothHostsEnd(t *testing.T) {
 	eachKind(t, []string{"none"}, func(w *world, _ string) {
 		w.protect()
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			w.after(w.between(0, 300*ms), func() {
 				w.ask(n, pair.Ask{ID: 1, Op: pair.OpHandover, Grace: 5 * time.Second, Within: 40 * time.Second})
 			})
 		}
-		left := len(w.nodes)
+		left := len(w.hosts)
 		if !w.run(w.now+45*sec, func() bool {
-			for _, n := range w.nodes {
+			for _, n := range w.hosts {
 				if _, ok := n.answers[1]; ok {
 					delete(n.answers, 1)
 					if v := n.qemu; v != nil && v.alive && n.m.Role() == pair.Primary {
@@ -380,7 +380,7 @@ func TestBothHostsEnd(t *testing.T) {
 			w.fail("progress", "a node did not hand over in time: %s", w.states())
 		}
 		w.run(w.now+10*sec, nil)
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			w.after(w.between(0, 20*sec), n.boot)
 		}
 		w.protected("both hosts ended", 150*sec)
@@ -396,9 +396,9 @@ func TestTwoWitnesses(t *testing.T) {
 	records := []witness.Record{{}, {Primary: "b"}, {Primary: "a"}, {Primary: "a", Secondary: "b"}, {Primary: "b", Secondary: "a"}}
 	eachKind(t, kinds, func(w *world, kind string) {
 		// clients would reach two copies
-		w.plan.nodes, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec
+		w.plan.hosts, w.plan.clients, w.plan.fencing, w.rest = 2, 0, 0, 6*sec
 		w.begin()
-		a, b := w.nodes[0], w.nodes[1]
+		a, b := w.hosts[0], w.hosts[1]
 		a.witness, b.witness, b.image = rightWitness, wrongWitness, a.image
 		if rec := records[w.seed%uint64(len(records))]; rec.Primary != "" {
 			rec.Pair, rec.Generation = "g", 3
@@ -418,12 +418,12 @@ func TestTwoWitnesses(t *testing.T) {
 		case "start b":
 			w.ask(b, pair.Ask{ID: 1, Op: pair.OpStart})
 		case "standstill", "switchover", "failover", "protect":
-			w.strike(kind, w.anyNode(), w.between(0, 3*sec))
+			w.strike(kind, w.anyHost(), w.between(0, 3*sec))
 		default:
 			w.strike(kind, a, w.between(0, 3*sec))
 		}
 		w.run(w.now+40*sec, nil)
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			if s := n.m.State(); s == pair.Protected || s == pair.Syncing {
 				w.fail("authority", "%s is %v with a node that asks another arbiter", n.name, s)
 			}

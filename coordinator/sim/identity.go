@@ -13,7 +13,7 @@ import (
 
 // newestNote returns the saved note about the newest ownership record, as a starting colod finds
 // it.
-func (n *node) newestNote() pair.Newest {
+func (n *host) newestNote() pair.Newest {
 	switch {
 	case n.restored != nil:
 		return *n.restored
@@ -24,7 +24,7 @@ func (n *node) newestNote() pair.Newest {
 }
 
 // openIdentity loads what a starting colod knows of its installation and its disk.
-func (n *node) openIdentity() *identity.Tracker {
+func (n *host) openIdentity() *identity.Tracker {
 	i := &n.image
 	if i.installation == "" && n.w.opt.Mutation != NamesOnly {
 		i.installation = fmt.Sprintf("%d-%d", n.i, n.boots)
@@ -38,7 +38,7 @@ func (n *node) openIdentity() *identity.Tracker {
 }
 
 // saveHistory writes a changed history to the disk, in one queue with the other notes.
-func (n *node) saveHistory() {
+func (n *host) saveHistory() {
 	r, i := n.identity.Report(), &n.image
 	// The winner of a takeover has given the VM back, and this disk has all that clients have seen.
 	if n.identity.TakesYield() && i.behind {
@@ -57,7 +57,7 @@ func (n *node) saveHistory() {
 }
 
 // checkNotParted checks that failures and power cuts alone never make histories part.
-func (n *node) checkNotParted() {
+func (n *host) checkNotParted() {
 	w := n.w
 	// Force, a restore, a mutation or a second witness may make histories part.
 	if w.overruled || w.opt.SetBack || w.opt.Mutation != None || w.arb.stray.Exists() {
@@ -71,7 +71,7 @@ func (n *node) checkNotParted() {
 // chooseRunning lets an operator choose the disk on which the VM runs, after a forced operation has
 // made histories part.
 func (w *world) chooseRunning() {
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if n.awake() && n.m.State() == pair.Unprotected && n.identity.NeedsChoice() {
 			n.checkNotParted()
 			w.stats.Parted++

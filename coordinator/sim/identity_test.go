@@ -9,8 +9,8 @@ import (
 )
 
 // guideSetBack begins a story in which the answers are a tree, with a protected VM.
-func (w *world) guideSetBack(nodes int) (primary, secondary *node) {
-	w.opt.SetBack, w.plan.nodes, w.plan.fencing = true, nodes, 0
+func (w *world) guideSetBack(hosts int) (primary, secondary *host) {
+	w.opt.SetBack, w.plan.hosts, w.plan.fencing = true, hosts, 0
 	w.protect()
 	return w.pair()
 }
@@ -23,13 +23,13 @@ func (w *world) await(what string, holds func() bool) {
 }
 
 // serves waits until a client has got an answer that n has saved.
-func (w *world) serves(n *node) {
+func (w *world) serves(n *host) {
 	before := w.answer
 	w.await("an answer of "+n.name, func() bool { return w.answer > before && n.image.has == w.answer && n.m.Role() == pair.Primary })
 }
 
 // carryOut asks for something, and fails unless it is done.
-func (w *world) carryOut(n *node, a pair.Ask) {
+func (w *world) carryOut(n *host, a pair.Ask) {
 	a.ID = 50
 	delete(n.answers, a.ID)
 	w.ask(n, a)
@@ -45,13 +45,13 @@ func (w *world) carryOut(n *node, a pair.Ask) {
 func TestRestoredWitness(t *testing.T) {
 	kinds := []string{"old disks", "new disks", "old disks, third host", "new disks, third host", "old disks, no restart", "new disks, no restart"}
 	eachKind(t, kinds, func(w *world, kind string) {
-		nodes := 2
+		hosts := 2
 		if strings.Contains(kind, "third") {
-			nodes = 3
+			hosts = 3
 		}
-		a, b := w.guideSetBack(nodes)
+		a, b := w.guideSetBack(hosts)
 		record := w.arb.rec
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			if n != b {
 				n.crash()
 			}
@@ -60,13 +60,13 @@ func TestRestoredWitness(t *testing.T) {
 		w.serves(b)
 		b.crash()
 		w.arb.rec, w.past.doubtful = record, true
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			if n != b {
 				n.boot()
 			}
 		}
 		w.serves(a)
-		if nodes == 3 {
+		if hosts == 3 {
 			w.await("protection by the third host", func() bool { return a.m.State() == pair.Protected })
 		} else if !strings.Contains(kind, "no restart") {
 			w.carryOut(a, pair.Ask{Op: pair.OpStop})
@@ -84,14 +84,14 @@ func TestRestoredWitness(t *testing.T) {
 			chosen, has = b, newer
 		}
 		w.past.decided = true
-		w.carryOut(w.anyNode(), pair.Ask{Op: identity.OpChoose, Target: chosen.name})
+		w.carryOut(w.anyHost(), pair.Ask{Op: identity.OpChoose, Target: chosen.name})
 		w.run(w.now+sec, nil)
 		w.protected(kind, 60*sec)
 		primary, secondary := w.pair()
 		if primary != chosen || !w.past.descends(secondary.image.has, has) {
 			w.fail("parted", "the guest does not continue with the disks of %s: %s", chosen.name, w.states())
 		}
-		for _, n := range w.nodes {
+		for _, n := range w.hosts {
 			if why := n.identity.ExplainParted(); why != "" {
 				w.fail("parted", "%s after the choice: %s", n.name, why)
 			}
@@ -123,7 +123,7 @@ func TestNamesake(t *testing.T) {
 		}
 		qemu, starts := b.qemu, w.incarnation
 		w.switchNamesakeOn(b, old)
-		twin := w.nodes[2]
+		twin := w.hosts[2]
 		w.run(w.now+90*sec, nil)
 		if b.qemu != qemu || !qemu.alive || twin.m.HasQEMU() || kind != "copy" && w.incarnation != starts {
 			w.fail("namesake", "the other machine has disturbed the guest: %s", w.states())

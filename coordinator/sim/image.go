@@ -58,7 +58,7 @@ const replicaLag = 100 * ms
 // saved. If the secondary sent the same answer, both images have those writes, because a write
 // completes only when both have it. The exception is a connection of the disks that had been cut by
 // then. alone says that the answer leaves without comparison.
-func (w *world) saved(n *node, alone bool) {
+func (w *world) saved(n *host, alone bool) {
 	// What a former primary releases late, both copies had sent, so clients have it already.
 	if w.forced || !alone && w.arb.rec.Primary != n.name {
 		return
@@ -84,13 +84,13 @@ func (w *world) saved(n *node, alone bool) {
 // cutLong reports whether the host cut the session's connections so long ago that output which
 // leaves now confirms writes from after the cut. The other host's image lacks those writes. Output
 // that leaves without comparison (alone) always counts as that late.
-func (n *node) cutLong(session string, alone bool) bool {
+func (n *host) cutLong(session string, alone bool) bool {
 	return n.cutSession == session && (alone || n.w.now-n.cutAt > replicaLag)
 }
 
 // tellImage reports the image's state to the pair machine, as the driver does before each ownership
 // record that it has read.
-func (n *node) tellImage() {
+func (n *host) tellImage() {
 	if v := n.qemu; v != nil && v.alive {
 		return
 	}
@@ -109,7 +109,7 @@ func (n *node) tellImage() {
 // inherit saves the note that this host's image is current for a generation of the ownership record
 // (see pair.Inherit), which takes a while. A write that reports a failure may still have reached
 // the disk.
-func (n *node) inherit(a pair.Inherit) {
+func (n *host) inherit(a pair.Inherit) {
 	w := n.w
 	n.image.noting = max(n.image.noting, w.now) + w.rng.Int64N(20*ms)
 	n.colod(n.image.noting-w.now, func() {
@@ -125,14 +125,14 @@ func (n *node) inherit(a pair.Inherit) {
 
 // begun checks and registers that the VM boots from the image of n. chosen says that a person has
 // chosen that image.
-func (w *world) begun(n *node, chosen bool) {
+func (w *world) begun(n *host, chosen bool) {
 	i := &n.image
 	if w.opt.SetBack {
 		w.past.noteStart(n)
 		*i = image{has: i.newest(), notes: i.notes}
 		return
 	}
-	for _, o := range w.nodes {
+	for _, o := range w.hosts {
 		// o has handed the VM over, and still has its QEMU. n must not boot the VM while it can
 		// reach o, unless n has served clients since.
 		if o.keeps() && w.alone != n && n.peers[o.i].up {
@@ -150,20 +150,20 @@ func (w *world) begun(n *node, chosen bool) {
 }
 
 // copying and copied are the beginning and the end of a copy from this host's disk to that of o.
-func (n *node) copying(o *node, session string) {
+func (n *host) copying(o *host, session string) {
 	n.w.checkOverwrite(o)
 	o.image.unnamed, o.image.torn = true, false
 	o.image.unfinished, o.image.strange, o.image.session, o.image.over = true, false, session, 0
 	n.cutSession, o.cutSession = "", "" // an earlier try may have had this name
 }
 
-func (n *node) copied(o *node) {
+func (n *host) copied(o *host) {
 	o.image.unfinished, o.image.behind, o.image.has = false, false, n.image.has
 	o.image.agreed = n.image.has
 }
 
 // leftBehind marks the image as behind if the ownership record names only other hosts.
-func (n *node) leftBehind(to pair.State) {
+func (n *host) leftBehind(to pair.State) {
 	if to == pair.Fenced { // its QEMU ends, and what only that QEMU had written is lost
 		n.image.over = 0
 	}
@@ -179,7 +179,7 @@ func (n *node) leftBehind(to pair.State) {
 
 // exchange puts a new disk into a host that is off. It replaces the VM's disk, and with all also
 // the disk that has colod's notes.
-func (n *node) exchange(all bool) {
+func (n *host) exchange(all bool) {
 	n.image = image{strange: true, wiped: all, notes: n.image.notes}
 	if all {
 		n.image.notes = notes{}
@@ -195,12 +195,12 @@ func (w *world) powerCut() {
 	if w.rnd(4) == 0 {
 		w.arb.down = w.now + w.between(0, 20*sec)
 	}
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		w.after(w.between(0, gap), n.crash)
 	}
 	w.run(w.now+gap+ms, nil)
 	currentDisks := 0 // disks with all writes that clients saw confirmed
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if n.powered { // another host's fencing has switched it on again
 			n.crash()
 		}
@@ -208,7 +208,7 @@ func (w *world) powerCut() {
 			currentDisks++
 		}
 	}
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		isCurrent := n.image.holdsAllUpTo(w.answer)
 		// The last disk with all confirmed writes is never replaced.
 		if w.rnd(3) == 0 && (!isCurrent || currentDisks > 1) {
@@ -228,11 +228,11 @@ func (w *world) powerCut() {
 // decide lets an operator force a start when no host is sure to have the VM's last state. The
 // operator chooses the host with the newest image.
 func (w *world) decide() {
-	var best *node
+	var best *host
 	if w.loose() != nil { // the VM still runs on a host, without colod
 		return
 	}
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if !n.up || n.exited || n.m.State() != pair.Ready && n.m.State() != pair.Idle {
 			return // something is under way
 		}

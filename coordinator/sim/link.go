@@ -32,15 +32,15 @@ type peerView struct {
 }
 
 // hears reports whether what host o sends reaches n now.
-func (n *node) hears(o *node) bool {
+func (n *host) hears(o *host) bool {
 	return n.powered && o.powered && !n.namesake && !o.namesake && !n.paused && !o.paused && !n.w.cut[o.i][n.i]
 }
 
 // hearsWire is like hears, for an established connection, which waits for a paused host.
-func (n *node) hearsWire(o *node) bool { return n.powered && !n.w.cut[o.i][n.i] && !n.w.cut[n.i][o.i] }
+func (n *host) hearsWire(o *host) bool { return n.powered && !n.w.cut[o.i][n.i] && !n.w.cut[n.i][o.i] }
 
 // beats reports whether n gets heartbeats from o, which needs a running colod on both.
-func (n *node) beats(o *node) bool {
+func (n *host) beats(o *host) bool {
 	w := n.w
 	if !n.up || !o.up || n.asleep || o.asleep || !n.hears(o) {
 		return false
@@ -49,14 +49,14 @@ func (n *node) beats(o *node) bool {
 }
 
 // reachable says that a connection can be made.
-func (n *node) reachable(o *node) bool {
+func (n *host) reachable(o *host) bool {
 	return n.up && o.up && !n.asleep && !o.asleep && n.hears(o) && o.hears(n)
 }
 
 // links calls look for every two hosts, after something has changed.
 func (w *world) links() {
-	for _, n := range w.nodes {
-		for _, o := range w.nodes {
+	for _, n := range w.hosts {
+		for _, o := range w.hosts {
 			if n != o {
 				n.look(o)
 			}
@@ -65,7 +65,7 @@ func (w *world) links() {
 }
 
 // look notices what has changed between n and o, after the time that it takes to notice.
-func (n *node) look(o *node) {
+func (n *host) look(o *host) {
 	w := n.w
 	v := &n.peers[o.i]
 	if !n.up || v.waiting {
@@ -126,7 +126,7 @@ func (n *node) look(o *node) {
 }
 
 // connect makes a fresh connection and tells both pair machines.
-func (n *node) connect(o *node) {
+func (n *host) connect(o *host) {
 	w := n.w
 	w.ctlBreak(n.i, o.i)
 	c := &ctl{ok: true}
@@ -135,7 +135,7 @@ func (n *node) connect(o *node) {
 		c.dir[d] = stream{w: w, passes: func() bool { return !c.ok || n.hearsWire(o) && o.hearsWire(n) }}
 	}
 	w.conns[i][j] = c
-	tell := func(a, b *node) {
+	tell := func(a, b *host) {
 		v := &a.peers[b.i]
 		v.up, v.conn, v.silent = true, c, 0
 		a.step(pair.PeerUp{Peer: b.name})
@@ -150,7 +150,7 @@ func (n *node) connect(o *node) {
 }
 
 // lose declares the host o lost.
-func (n *node) lose(o *node) {
+func (n *host) lose(o *host) {
 	v := &n.peers[o.i]
 	v.up, v.silent = false, 0
 	n.w.ctlBreak(n.i, o.i)
@@ -167,7 +167,7 @@ func (w *world) ctlBreak(i, j int) {
 		c.ok = false
 		w.conns[i][j] = nil
 		for _, k := range []int{i, j} {
-			n, o := w.nodes[k], w.nodes[i+j-k]
+			n, o := w.hosts[k], w.hosts[i+j-k]
 			if n.up {
 				n.look(o)
 			}
@@ -176,7 +176,7 @@ func (w *world) ctlBreak(i, j int) {
 }
 
 // send sends a message to another host, if the two are connected.
-func (n *node) send(to string, msg pair.Message) {
+func (n *host) send(to string, msg pair.Message) {
 	w := n.w
 	o := w.byName(to)
 	if o == nil || o == n {

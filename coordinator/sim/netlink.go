@@ -28,7 +28,7 @@ type pipe struct {
 // pipeEnd is the end of a pipe on one host.
 type pipeEnd struct {
 	p      *pipe
-	n      *node
+	n      *host
 	run    int // the run of colod that has opened it
 	other  *pipeEnd
 	link   *proxy.Link
@@ -41,9 +41,9 @@ type pipeEnd struct {
 var errEOF = errors.New("EOF")
 
 // newPipe connects the data paths of the primary's host a and the secondary's host b.
-func newPipe(a, b *node, session string) *pipe {
+func newPipe(a, b *host, session string) *pipe {
 	p := &pipe{w: a.w, session: session}
-	for i, n := range []*node{a, b} {
+	for i, n := range []*host{a, b} {
 		p.end[i] = &pipeEnd{p: p, n: n, run: n.run}
 	}
 	p.end[0].other, p.end[1].other = p.end[1], p.end[0]
@@ -168,7 +168,7 @@ func withoutWatermarks(w *world, b []byte) []byte {
 }
 
 // reached notes the client bytes that a batch has brought to a host.
-func (w *world) reached(n *node, b []byte) {
+func (w *world) reached(n *host, b []byte) {
 	if n.role() != "secondary" {
 		return
 	}

@@ -30,7 +30,7 @@ import (
 
 // qemu is the QEMU process of one copy of the VM, with its guest.
 type qemu struct {
-	n      *node
+	n      *host
 	id     uint64 // colod's ID for it: the number of the action that launched or found it
 	alive  bool
 	halted bool // paused, for a checkpoint or by an operator

@@ -15,7 +15,7 @@ import (
 // release lets an operator release the VM from colod, and adopt it again some time later. colod may
 // die in the middle of either, and then starts again after downtime ns.
 func (w *world) release(downtime int64) {
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if !n.up || n.exited || n.m.Role() != pair.Primary {
 			continue
 		}
@@ -37,7 +37,7 @@ func (w *world) release(downtime int64) {
 }
 
 // bring lets an operator ask that the VM runs on n under colod, by a start or an adoption.
-func (n *node) bring(a pair.Ask) {
+func (n *host) bring(a pair.Ask) {
 	if a.Op = pair.OpStart; n.w.loose() == n {
 		a.Op = pair.OpAdopt
 	}
@@ -46,7 +46,7 @@ func (n *node) bring(a pair.Ask) {
 
 // unbind waits until the kernel alone can carry the VM's connections. That is so when no connection
 // needs rewriting after a takeover. unbind gives up at the time until, or at once if fails is set.
-func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
+func (n *host) unbind(a pair.Unbind, until int64, fails bool) {
 	n.colod(n.w.between(ms, 50*ms), func() {
 		switch {
 		case !fails && n.mode == netfilter.Pass && n.px.Rewritten() == 0:
@@ -60,7 +60,7 @@ func (n *node) unbind(a pair.Unbind, until int64, fails bool) {
 }
 
 // handOver gives the VM its network without colod.
-func (n *node) handOver(reply func(error)) {
+func (n *host) handOver(reply func(error)) {
 	n.px.Do(nil, func(ctx context.Context, p *proxy.Proxy) error { return p.Mute(ctx) })
 	n.own = true
 	reply(n.dev.SetMode(netfilter.Pass))
@@ -81,8 +81,8 @@ func (v *qemu) letGo(a pair.EndQEMU) pair.Event {
 }
 
 // loose returns the host on which the VM runs without colod, or nil.
-func (w *world) loose() *node {
-	for _, n := range w.nodes {
+func (w *world) loose() *host {
+	for _, n := range w.hosts {
 		if v := n.qemu; v != nil && v.alive && v.loose {
 			return n
 		}
@@ -91,7 +91,7 @@ func (w *world) loose() *node {
 }
 
 // letsGo reports whether the ownership record says that the VM runs on n without colod.
-func (w *world) letsGo(n *node) bool {
+func (w *world) letsGo(n *host) bool {
 	// also if it was deleted there since
 	return w.arb.rec.Ended && strings.Contains(w.arb.rec.Reason, pair.ReleasedOn(n.name))
 }

@@ -11,7 +11,7 @@ const heartbeatTimeout = 250 * ms
 
 // callRoll models the roll call, in which n asks through the witness whether the silent host o is
 // alive. It ends when the heartbeats of o return, or o is given up.
-func (n *node) callRoll(o *node) {
+func (n *host) callRoll(o *host) {
 	w, v := n.w, &n.peers[o.i]
 	conn, silence := v.conn, w.between(0, 50*ms) // since the last heartbeat
 	var call *rollcall.Call
@@ -50,7 +50,7 @@ func (n *node) callRoll(o *node) {
 
 // exchangeSigns writes n's sign of life to the witness, and gives the call the last sign of o. A
 // sign also says whether the host has a copy of the VM, and how many of its cards have no network.
-func (n *node) exchangeSigns(o *node, call *rollcall.Call) {
+func (n *host) exchangeSigns(o *host, call *rollcall.Call) {
 	w := n.w
 	if !w.witnessReaches(n) || n.witness == wrongWitness {
 		n.colod(w.between(ms, witnessTimeout), func() { call.TakeFailure(time.Duration(n.mono())) })

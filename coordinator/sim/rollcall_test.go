@@ -7,7 +7,7 @@ import "testing"
 func TestBrokenLink(t *testing.T) {
 	kinds := []string{"stall", "break", "secondary without clients", "primary without clients", "primary dies in the break"}
 	eachKind(t, kinds, func(w *world, kind string) {
-		w.plan.nodes, w.plan.pingPong = 2, true
+		w.plan.hosts, w.plan.pingPong = 2, true
 		w.protect()
 		primary, secondary := w.pair()
 		before, winner, length := w.arb.rec, primary, 20*sec

@@ -21,8 +21,8 @@ import (
 type past struct {
 	parent  []uint64         // parent[a-1] is the answer that the disk had before answer a
 	records []witness.Record // the witness's backups, in the same order as each host's
-	backups [maxNodes][]backup
-	retired [maxNodes]*backup // the last machine that was replaced
+	backups [maxHosts][]backup
+	retired [maxHosts]*backup // the last machine that was replaced
 	kept    []uint64          // the newest answer of each image that was kept because of a doubt
 	// epochs of backups, taken while QEMU ran, from which the VM was started
 	torn []identity.Epoch
@@ -59,14 +59,14 @@ func (p *past) descends(has, old uint64) bool {
 // is not as QEMU left it, and the other hosts then keep their images under another name. The
 // simulation has no such files. It notes the epochs of the torn image instead, and checkOverwrite
 // counts a disk whose newest epoch is one of them as kept.
-func (p *past) noteStart(n *node) {
+func (p *past) noteStart(n *host) {
 	if n.image.torn {
 		p.torn = append(p.torn, n.image.history.Epochs...)
 	}
 }
 
 // lastAgreed is the newest answer in the image of a secondary that takes over.
-func (n *node) lastAgreed() uint64 {
+func (n *host) lastAgreed() uint64 {
 	if n.w.opt.SetBack {
 		return max(n.image.agreed, n.image.has)
 	}
@@ -75,7 +75,7 @@ func (n *node) lastAgreed() uint64 {
 
 // checkOverwrite checks, before a copy overwrites the disk of o, that another disk has all of its
 // writes that clients saw confirmed.
-func (w *world) checkOverwrite(o *node) {
+func (w *world) checkOverwrite(o *host) {
 	p, i := &w.past, &o.image
 	// Four kinds of image may be overwritten without a check. A strange image is new and empty, and
 	// an unfinished one is half of a copy. An unnamed image is a copy whose host has not learned
@@ -86,7 +86,7 @@ func (w *world) checkOverwrite(o *node) {
 		return
 	}
 	others := slices.Clone(p.kept)
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if n != o && !n.image.strange && !n.image.unfinished {
 			others = append(others, n.image.newest())
 		}
@@ -103,13 +103,13 @@ func (w *world) checkOverwrite(o *node) {
 	}
 }
 
-func (n *node) takeBackup() backup {
+func (n *host) takeBackup() backup {
 	b := backup{n.image, n.newestNote()}
 	b.image.torn = b.image.torn || n.qemu != nil && n.qemu.alive
 	return b
 }
 
-func (n *node) restore(b backup) {
+func (n *host) restore(b backup) {
 	n.crash()
 	n.image, n.restored = b.image, &b.newest
 }
@@ -121,11 +121,11 @@ func (w *world) tellSetBack() {
 	w.run(w.between(2*sec, 4*sec), nil)
 	for range 6 + w.rnd(14) {
 		w.stats.Faults++
-		w.meddle(w.nodes[w.rnd(w.plan.nodes)])
+		w.meddle(w.hosts[w.rnd(w.plan.hosts)])
 		w.run(w.now+w.between(0, []int64{200 * ms, 3 * sec, 12 * sec}[w.rnd(3)]), nil)
 	}
 	w.run(w.now+w.between(0, 40*sec), nil)
-	if w.nodes[len(w.nodes)-1].namesake {
+	if w.hosts[len(w.hosts)-1].namesake {
 		w.switchNamesakeOff()
 		w.run(w.now+noticeTime/2, nil) // the next read of the record finds its last write
 	}
@@ -134,7 +134,7 @@ func (w *world) tellSetBack() {
 }
 
 // meddle does one thing to a host, or to the witness.
-func (w *world) meddle(n *node) {
+func (w *world) meddle(n *host) {
 	p := &w.past
 	kinds := []string{
 		"back up", "back up", "host off", "host off", "host on", "host on", "host on", "all off", "restart", "switchover",
@@ -145,7 +145,7 @@ func (w *world) meddle(n *node) {
 	switch backups := p.backups[n.i]; kind {
 	case "back up":
 		p.records = append(p.records, w.arb.rec)
-		for _, o := range w.nodes[:w.plan.nodes] {
+		for _, o := range w.hosts[:w.plan.hosts] {
 			p.backups[o.i] = append(p.backups[o.i], o.takeBackup())
 		}
 	case "host off":
@@ -153,13 +153,13 @@ func (w *world) meddle(n *node) {
 	case "host on":
 		n.boot()
 	case "all off":
-		for _, o := range w.nodes {
+		for _, o := range w.hosts {
 			o.crash()
 		}
 		w.after(sec, n.boot)
 	case "restart":
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpStop})
-		w.after(w.between(sec, 4*sec), func() { w.ask(w.nodes[w.rnd(w.plan.nodes)], pair.Ask{ID: 2, Op: pair.OpStart}) })
+		w.after(w.between(sec, 4*sec), func() { w.ask(w.hosts[w.rnd(w.plan.hosts)], pair.Ask{ID: 2, Op: pair.OpStart}) })
 	case "switchover":
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})
 	case "restore witness":
@@ -205,21 +205,21 @@ func (w *world) meddle(n *node) {
 }
 
 // switchNamesakeOn boots a second machine with the name of the host of, from the backup b. There is
-// at most one namesake, and it is the last of w.nodes.
-func (w *world) switchNamesakeOn(of *node, b backup) {
+// at most one namesake, and it is the last of w.hosts.
+func (w *world) switchNamesakeOn(of *host, b backup) {
 	w.switchNamesakeOff()
 	w.stats.Namesakes++
-	n := &node{w: w, i: maxNodes - 1, name: of.name, namesake: true, rate: 1024, told: slices.Clone(of.told), boots: w.stats.Namesakes << 16}
-	w.nodes = append(w.nodes, n)
+	n := &host{w: w, i: maxHosts - 1, name: of.name, namesake: true, rate: 1024, told: slices.Clone(of.told), boots: w.stats.Namesakes << 16}
+	w.hosts = append(w.hosts, n)
 	n.bootEpoch = b.image.history.Head()
 	n.restore(b)
 	n.boot()
 }
 
 func (w *world) switchNamesakeOff() {
-	if n := w.nodes[len(w.nodes)-1]; n.namesake {
+	if n := w.hosts[len(w.hosts)-1]; n.namesake {
 		n.crash()
-		w.nodes = w.nodes[:w.plan.nodes]
+		w.hosts = w.hosts[:w.plan.hosts]
 	}
 }
 
@@ -229,9 +229,9 @@ func (w *world) sortOut() {
 	if w.now < w.past.peaceAt+20*sec {
 		return
 	}
-	n := w.nodes[w.rnd(len(w.nodes))]
-	anyHasQEMU := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.HasQEMU() })
-	recordsDiffer := slices.ContainsFunc(w.nodes, func(o *node) bool { return o.m.Record() != w.arb.rec })
+	n := w.hosts[w.rnd(len(w.hosts))]
+	anyHasQEMU := slices.ContainsFunc(w.hosts, func(o *host) bool { return o.m.HasQEMU() })
+	recordsDiffer := slices.ContainsFunc(w.hosts, func(o *host) bool { return o.m.Record() != w.arb.rec })
 	switch {
 	case !n.awake():
 	// A machine that was replaced joins again as a new installation.
@@ -243,7 +243,7 @@ func (w *world) sortOut() {
 	case n.identity.NeedsChoice() && w.rnd(4) != 0:
 		w.stats.Parted++
 		w.past.decided = true
-		w.ask(w.nodes[w.rnd(len(w.nodes))], pair.Ask{ID: 1, Op: identity.OpChoose, Target: n.name})
+		w.ask(w.hosts[w.rnd(len(w.hosts))], pair.Ask{ID: 1, Op: identity.OpChoose, Target: n.name})
 	// A third host knows another record of this generation. A switchover writes a newer one.
 	case n.m.State() == pair.Protected && recordsDiffer && w.rnd(2) == 0:
 		w.ask(n, pair.Ask{ID: 1, Op: pair.OpSwitchover})

@@ -18,7 +18,7 @@ import (
 
 // plan is what a story's world is like; it follows from the seed.
 type plan struct {
-	nodes      int
+	hosts      int
 	clients    int
 	volatile   bool // the two copies' answers differ now and then
 	cuts       bool // the two copies cut their segments differently
@@ -43,10 +43,10 @@ type plan struct {
 func makePlan(r *rand.Rand, busy bool) plan {
 	b := r.Uint64()
 	bit := func() bool { b >>= 1; return b&1 != 0 }
-	p := plan{nodes: 2, clients: 1 + r.IntN(2)*r.IntN(3), volatile: bit(), cuts: bit(), timestamps: bit(), partial: bit(), lossy: bit(), grams: bit(),
+	p := plan{hosts: 2, clients: 1 + r.IntN(2)*r.IntN(3), volatile: bit(), cuts: bit(), timestamps: bit(), partial: bit(), lossy: bit(), grams: bit(),
 		pingPong: bit(), cutsPipe: bit(), steps: bit(), load: 20 * ms}
 	if r.IntN(3) == 0 {
-		p.nodes = 3
+		p.hosts = 3
 	}
 	if r.IntN(8) == 0 {
 		p.fencing = 1 + r.IntN(2)
@@ -77,8 +77,8 @@ func (w *world) begin() {
 	if w.opt.Deaf {
 		w.plan.idle = 10 * ms // nothing is thrown away but at checkpoints
 	}
-	for i := range w.plan.nodes {
-		w.nodes = append(w.nodes, &node{w: w, i: i, name: string(rune('a' + i)), powered: true, rate: 1024 + w.rng.Int64N(21) - 10, mode: netfilter.Mute, told: make([]bool, 1),
+	for i := range w.plan.hosts {
+		w.hosts = append(w.hosts, &host{w: w, i: i, name: string(rune('a' + i)), powered: true, rate: 1024 + w.rng.Int64N(21) - 10, mode: netfilter.Mute, told: make([]bool, 1),
 			image: image{strange: i > 0}})
 	}
 	for i := range w.plan.clients {
@@ -95,7 +95,7 @@ func (w *world) begin() {
 // peace, in which the VM must become protected again.
 func (w *world) tell() {
 	w.begin()
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		w.after(w.between(0, sec), n.start)
 	}
 	if w.opt.SetBack {
@@ -106,7 +106,7 @@ func (w *world) tell() {
 	w.run(w.between(0, 4*sec), nil)
 	for i := range w.plan.faults {
 		if w.opt.Cables {
-			w.pull(w.nodes[w.rnd(len(w.nodes))], w.between(500*ms, 30*sec))
+			w.pull(w.hosts[w.rnd(len(w.hosts))], w.between(500*ms, 30*sec))
 		}
 		if w.opt.Crashes {
 			w.crashGuest()
@@ -135,7 +135,7 @@ func (w *world) tell() {
 // secondary, and any third host is ready.
 func (w *world) isProtected() bool {
 	primaries, secondaries := 0, 0
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if !n.up || n.exited || n.m.Paused() || n.qemu != nil && n.qemu.alive && n.qemu.g.crashed {
 			return false
 		}
@@ -160,10 +160,10 @@ func (w *world) peace() {
 	w.run(max(w.now, w.mendedAt)+100*ms, nil)
 	w.logf("peace")
 	for i := range w.cut {
-		w.cut[i] = [maxNodes]bool{}
+		w.cut[i] = [maxHosts]bool{}
 	}
-	w.arb.down, w.arb.cut = 0, [maxNodes]bool{}
-	for _, n := range w.nodes {
+	w.arb.down, w.arb.cut = 0, [maxHosts]bool{}
+	for _, n := range w.hosts {
 		if v := n.qemu; v != nil && v.frozen {
 			v.frozen = false
 			v.wake()
@@ -230,7 +230,7 @@ func (w *world) peace() {
 // lost. If clients got output from that host, the VM starts there. Otherwise the old primary
 // continues.
 func (w *world) continueKept() {
-	for _, n := range w.nodes {
+	for _, n := range w.hosts {
 		if !n.keeps() {
 			continue
 		}
@@ -247,7 +247,7 @@ func (w *world) continueKept() {
 // keeps reports whether this host still has the QEMU of a VM that it handed over to a host which is
 // not known to run the VM. Any other QEMU that the newest record does not name is older than what
 // clients have seen.
-func (n *node) keeps() bool {
+func (n *host) keeps() bool {
 	if !n.up || n.m.State() != pair.Idle || !n.m.HasQEMU() {
 		return false
 	}
@@ -263,9 +263,9 @@ func (w *world) operator() {
 	}
 	w.continueKept()
 	w.chooseRunning()
-	first := w.rnd(len(w.nodes))
-	for i := range w.nodes {
-		n := w.nodes[(first+i)%len(w.nodes)]
+	first := w.rnd(len(w.hosts))
+	for i := range w.hosts {
+		n := w.hosts[(first+i)%len(w.hosts)]
 		if !n.up || n.exited {
 			continue
 		}

@@ -47,7 +47,7 @@ func (p *past) follows(r, old witness.Record) bool {
 // namesake may then serve clients against the ownership record, so doubtful turns off the checks of
 // check.go that forbid this.
 func (w *world) noteCopy() {
-	n := w.nodes[len(w.nodes)-1]
+	n := w.hosts[len(w.hosts)-1]
 	if n.namesake && n.image.installation != "" && n.image.installation == w.byName(n.name).image.installation {
 		n.isCopy, w.past.doubtful = true, true
 	}
@@ -55,7 +55,7 @@ func (w *world) noteCopy() {
 
 // fitsRecord reports whether the record by which a namesake has started the VM lists the epoch of
 // the namesake's disks. Otherwise the namesake could have read there that its disks are outdated.
-func (n *node) fitsRecord() bool {
+func (n *host) fitsRecord() bool {
 	var listed identity.History
 	// The record's reason ends with the history of the disks, as JSON.
 	_, mark, _ := strings.Cut(n.found.Reason, " #identity")
@@ -65,8 +65,8 @@ func (n *node) fitsRecord() bool {
 // checkOnePrimary judges every two hosts whose copies can both answer clients.
 func (w *world) checkOnePrimary() {
 	w.noteCopy()
-	var serving []*node
-	for _, n := range w.nodes {
+	var serving []*host
+	for _, n := range w.hosts {
 		// A copy can answer if the kernel carries its frames, if it is unprotected, or if it is a
 		// primary that does not wait for the outcome of its claim.
 		if v := n.qemu; v != nil && v.alive && (n.mode == netfilter.Pass || n.role() == "solo" || n.role() == "primary" && n.m.State() != pair.Claiming) {
@@ -99,7 +99,7 @@ func (w *world) checkOnePrimary() {
 
 // judgeTwoPrimaries is called when x and y begin to serve clients side by side. Only y can be a
 // namesake, which reaches no other host.
-func (w *world) judgeTwoPrimaries(x, y *node) {
+func (w *world) judgeTwoPrimaries(x, y *host) {
 	p := &w.past
 	rx, ry := x.m.Record(), y.m.Record()
 	switch {

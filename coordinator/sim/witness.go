@@ -18,10 +18,10 @@ type witnessModel struct {
 	rec   witness.Record
 	stray witness.Record // the record of a second witness, which a host uses by mistake
 	down  int64          // unreachable for all hosts until this time
-	cut   [maxNodes]bool // unreachable for one host
+	cut   [maxHosts]bool // unreachable for one host
 
 	// the last signs of life of the roll call (see rollcall.go)
-	signs   [maxNodes][maxNodes]rollcall.Sign // from one host to another
+	signs   [maxHosts][maxHosts]rollcall.Sign // from one host to another
 	isExact bool                              // no write is lost or late by chance
 }
 
@@ -34,17 +34,17 @@ const (
 )
 
 // record returns the ownership record of the witness that this host uses.
-func (n *node) record() *witness.Record {
+func (n *host) record() *witness.Record {
 	if n.witness == wrongWitness {
 		return &n.w.arb.stray
 	}
 	return &n.w.arb.rec
 }
 
-func (w *world) witnessReaches(n *node) bool { return w.now >= w.arb.down && !w.arb.cut[n.i] }
+func (w *world) witnessReaches(n *host) bool { return w.now >= w.arb.down && !w.arb.cut[n.i] }
 
 // readRecord reads the ownership record, which may be outdated when the pair machine gets it.
-func (n *node) readRecord(a pair.ReadRecord) {
+func (n *host) readRecord(a pair.ReadRecord) {
 	w := n.w
 	n.arbLane.do(func(done func()) {
 		n.colod(w.between(100*us, 4*ms), func() {
@@ -67,7 +67,7 @@ func (n *node) readRecord(a pair.ReadRecord) {
 
 // swap writes the ownership record. The write may be applied at once, late or never, and its answer
 // may be lost. But it is applied at most once.
-func (n *node) swap(a pair.Swap) {
+func (n *host) swap(a pair.Swap) {
 	w := n.w
 	// A swap raises the generation by one. It may skip some only in stories that restore backups.
 	if a.Next.Generation <= a.Prev.Generation || a.Next.Generation > a.Prev.Generation+1 && !w.opt.SetBack {

@@ -20,8 +20,8 @@ const (
 	sec = int64(1e9)
 )
 
-// maxNodes is three hosts, and a second machine with the name of one.
-const maxNodes = 4
+// maxHosts is three hosts, and a second machine with the name of one.
+const maxHosts = 4
 
 // Options choose what is simulated beside the seed.
 type Options struct {
@@ -125,17 +125,17 @@ type world struct {
 	q      queue
 	mem    arena
 	plan   plan
-	nodes  []*node
+	hosts  []*host
 	arb    witnessModel
-	cut    [maxNodes][maxNodes]bool // what i sends does not reach j
-	conns  [maxNodes][maxNodes]*ctl // connections, i < j
+	cut    [maxHosts][maxHosts]bool // what i sends does not reach j
+	conns  [maxHosts][maxHosts]*ctl // connections, i < j
 	faults bool                     // operations may fail by themselves
 
 	clients     []*client
 	flows       map[uint16]*flow // all connections, by the client's port
 	port        uint16           // the client's port of the newest connection
 	grams       []uint8          // how often each datagram was asked
-	lanAt       *node            // where the switch saw the VM last
+	lanAt       *host            // where the switch saw the VM last
 	incarnation int              // of the guest that is served
 	answer      uint64           // number of the newest answer that clients have; see image
 
@@ -150,7 +150,7 @@ type world struct {
 	crashedAt       int64 // when the guest crashed last
 	pausedOnPurpose bool  // an operator paused the VM
 	rest            int64 // how long colod may take to quit; 0: no limit
-	alone           *node // the host that last released output without comparison
+	alone           *host // the host that last released output without comparison
 	both            int64 // since when two hosts release output, by two witnesses; 0: they do not
 }
 
@@ -184,11 +184,11 @@ func (w *world) chance(n int) bool { return w.faults && w.rnd(n) == 0 }
 
 // byName returns the host a, b or c, or nil. It never returns a namesake, the second machine with a
 // host's name.
-func (w *world) byName(name string) *node {
-	if len(name) != 1 || int(name[0]-'a') >= min(len(w.nodes), maxNodes-1) {
+func (w *world) byName(name string) *host {
+	if len(name) != 1 || int(name[0]-'a') >= min(len(w.hosts), maxHosts-1) {
 		return nil
 	}
-	return w.nodes[name[0]-'a']
+	return w.hosts[name[0]-'a']
 }
 
 // run lets time pass until end, or until stop says so. It reports whether stop did. stop may be

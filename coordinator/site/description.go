@@ -32,7 +32,7 @@ type Entry struct {
 	Gone     bool      `json:"gone,omitempty"`
 	Revision uint64    `json:"revision"` // of the change that wrote it
 	Time     time.Time `json:"time"`
-	Node     string    `json:"node"`         // the host that made the change
+	Host     string    `json:"node"`         // the host that made the change
 	By       string    `json:"by,omitempty"` // the author; "" if colod itself made the change
 }
 
@@ -49,7 +49,7 @@ func makeRevision(after uint64, now time.Time) uint64 {
 // compareEntries orders two writes: by revision, then by time, then by host. The greater one is
 // newer.
 func compareEntries(a, b Entry) int {
-	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Node, b.Node))
+	return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.Time.Compare(b.Time), cmp.Compare(a.Host, b.Host))
 }
 
 // Description holds the entries by their path, KIND/OWNER/NAME. It is not changed once it is
@@ -129,9 +129,9 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 // removed. For "", it returns the hosts that have recorded the site's keys. A host that was removed
 // from the site is never listed.
 func (d Description) ListHosts(pair string) []string {
-	return slices.DeleteFunc(d.listOwners(&pair, filed), func(node string) bool {
-		_, is := d.get(removed, node, pair)
-		return is || d.IsRemoved(node)
+	return slices.DeleteFunc(d.listOwners(&pair, filed), func(host string) bool {
+		_, is := d.get(removed, host, pair)
+		return is || d.IsRemoved(host)
 	})
 }
 

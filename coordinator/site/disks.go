@@ -104,7 +104,7 @@ func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, 
 
 // isInFile reports whether any host's file lists a device. identity is the key from findIdentity.
 func (d Description) isInFile(pair, identity string) bool {
-	return slices.ContainsFunc(d.ListHosts(pair), func(node string) bool { return d.readFile(node, pair)[identity] != "" })
+	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool { return d.readFile(host, pair)[identity] != "" })
 }
 
 // isRemoval reports whether a setting marks a device as removed.

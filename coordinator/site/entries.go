@@ -7,8 +7,8 @@ import "colod/coordinator/config"
 // and a spare keeps the images of a VM that it does not serve at present.
 func (h *Host) ListEntries(d Description) (all []*config.Pair) {
 	for _, name := range d.ListPairs() {
-		for _, node := range d.ListHosts(name) {
-			if p := d.readPair(node, name); p != nil {
+		for _, host := range d.ListHosts(name) {
+			if p := d.readPair(host, name); p != nil {
 				// Ignore settings that do not fit.
 				p, _ = layOver(p, d.listTargets(name), h.imagesDir())
 				all = append(all, p)

@@ -65,9 +65,9 @@ type Conflict struct {
 	Text      string // both values, and how to decide
 }
 
-// listNodeValues returns what the file says of the site's keys. For a key that names a file, the
+// listHostValues returns what the file says of the site's keys. For a key that names a file, the
 // value is that file's content. last supplies the contents that cannot be read now.
-func (h *Host) listNodeValues(last values) values {
+func (h *Host) listHostValues(last values) values {
 	v := h.File.ListValues()
 	maps.DeleteFunc(v, func(key, _ string) bool { return ruleOf("", key)&local != 0 })
 	for key, path := range v {
@@ -164,7 +164,7 @@ func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
 	}
 	// ReplaceAll removes the second space that an empty VM name leaves in the command.
 	return Conflict{pair, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on host %s at %s: %s", key, FormatValue(pair, key, file), cmp.Or(e.By, "colod"),
-		FormatValue(pair, key, e.Value), e.Node, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
+		FormatValue(pair, key, e.Value), e.Host, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
 }
 
 // undoConflicts returns the file's entry of a VM without the edits that are in conflict.
@@ -191,8 +191,8 @@ func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict
 // setting, an edit of that key changes the setting. With share, other edits of keys that all hosts
 // have in common become settings too. A reload passes share.
 func (h *Host) Record(c *Change, share bool) error {
-	node := h.File.Node
-	if c.IsRemoved(node) {
+	host := h.File.Node
+	if c.IsRemoved(host) {
 		return nil
 	}
 	for i := range h.File.Pairs {
@@ -203,8 +203,8 @@ func (h *Host) Record(c *Change, share bool) error {
 			continue
 		}
 		// If the file has a new VM under a removed VM's name, the host serves that name again.
-		if _, is := c.get(removed, node, p.Name); is && !h.isRemoved(c.Description, p) {
-			c.drop(removed, node, p.Name)
+		if _, is := c.get(removed, host, p.Name); is && !h.isRemoved(c.Description, p) {
+			c.drop(removed, host, p.Name)
 		}
 		e := h.findEdits(c.Description, p.Name, listShared(p))
 		used := h.undoConflicts(c.Description, p, e.conflicts)
@@ -212,31 +212,31 @@ func (h *Host) Record(c *Change, share bool) error {
 		if err != nil {
 			return err
 		}
-		c.shareEdits(node, p.Name, e, share)
-		if last, _ := c.get(filed, node, p.Name); share && last.Value != string(text) {
+		c.shareEdits(host, p.Name, e, share)
+		if last, _ := c.get(filed, host, p.Name); share && last.Value != string(text) {
 			// The status may say that settings were taken back after a failed start. Drop that
 			// note, because this edit may correct the value that failed.
 			c.NoteUndone(p.Name, "")
 		}
-		c.put(filed, node, p.Name, string(text))
+		c.put(filed, host, p.Name, string(text))
 		// Some keys are recorded apart from the entry (newer.go).
-		c.fileNewerKeys(node, used)
+		c.fileNewerKeys(host, used)
 	}
 	// Drop what the description has of VMs that have left the file, unless this host still has to
 	// delete their images. A removal also stays while the next reload would bring the entry back.
-	for _, pair := range append(sortKeys(c.list(filed, node)), sortKeys(c.list(removed, node))...) {
-		if _, gone := c.get(removed, node, pair); pair != "" && h.findOwn(c.Description, pair) == nil &&
-			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(node, pair) && !(gone && h.ListsOnDisk(pair)) {
-			c.drop(filed, node, pair)
-			c.drop(filedNewer, node, pair)
-			c.drop(removed, node, pair)
+	for _, pair := range append(sortKeys(c.list(filed, host)), sortKeys(c.list(removed, host))...) {
+		if _, gone := c.get(removed, host, pair); pair != "" && h.findOwn(c.Description, pair) == nil &&
+			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(host, pair) && !(gone && h.ListsOnDisk(pair)) {
+			c.drop(filed, host, pair)
+			c.drop(filedNewer, host, pair)
+			c.drop(removed, host, pair)
 		}
 	}
 	// A leftover's mark ends when the file's entry has become that of the new VM. It also ends when
 	// the file has lost the entry, on the disk too, and h.Sources no longer names it as the source.
-	for pair := range c.list(leftover, node) {
+	for pair := range c.list(leftover, host) {
 		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile && !h.ListsOnDisk(pair) {
-			c.drop(leftover, node, pair)
+			c.drop(leftover, host, pair)
 		}
 	}
 	// Record the VMs that this host runs without an entry in its file.
@@ -246,26 +246,26 @@ func (h *Host) Record(c *Change, share bool) error {
 	// Record this host's spare.bridge and its directory of images.
 	h.recordPlaces(c)
 	// The keys of the whole site take the same steps as those of a VM.
-	now := h.listNodeValues(c.readFile(node, ""))
+	now := h.listHostValues(c.readFile(host, ""))
 	e := h.findEdits(c.Description, "", now)
-	c.shareEdits(node, "", e, share)
+	c.shareEdits(host, "", e, share)
 	for _, conflict := range e.conflicts {
 		now[conflict.Key] = e.was[conflict.Key]
 	}
 	text, err := json.Marshal(now)
-	c.put(filed, node, "", string(text))
+	c.put(filed, host, "", string(text))
 	return err
 }
 
 // shareEdits turns the edits of a host's file into settings, so that they reach the other hosts. An
 // edit that changes the VM's machine becomes a pending setting.
-func (c *Change) shareEdits(node, pair string, e edits, share bool) {
+func (c *Change) shareEdits(host, pair string, e edits, share bool) {
 	keys := e.followers
 	for _, key := range e.plain {
 		// colod does not enlarge a shared disk, so its size never becomes a setting: see
 		// CheckResult.
 		sharedDisk := e.now[strings.TrimSuffix(key, "size")+"kind"] == "shared"
-		if share && !sharedDisk && ruleOf(pair, key)&(local|perHost) == 0 && c.isCommon(node, pair, key, e) {
+		if share && !sharedDisk && ruleOf(pair, key)&(local|perHost) == 0 && c.isCommon(host, pair, key, e) {
 			keys = append(keys, key)
 		}
 	}
@@ -287,14 +287,14 @@ func (c *Change) shareEdits(node, pair string, e edits, share bool) {
 
 // isCommon reports whether another host's file has the key's old value, and no file has a third
 // value besides the old and the new one.
-func (c *Change) isCommon(node, pair, key string, e edits) (common bool) {
+func (c *Change) isCommon(host, pair, key string, e edits) (common bool) {
 	for _, other := range c.ListHosts(pair) {
-		if other == node {
+		if other == host {
 			continue
 		}
 		file := c.readFile(other, pair)
 		if pair == "" && !hasSection(file, sectionOf(key)) {
-			continue // that host takes the section from another host's file: see resolveNode
+			continue // that host takes the section from another host's file: see resolveHost
 		}
 		if file[key] != e.was[key] && file[key] != e.now[key] {
 			return false
@@ -331,8 +331,8 @@ func (c *Change) Tidy() {
 			}
 		}
 		files := make([]values, len(hosts))
-		for i, node := range hosts {
-			files[i] = c.readFile(node, pair)
+		for i, host := range hosts {
+			files[i] = c.readFile(host, pair)
 		}
 		// Keep all settings while a host of the VM has not recorded its file, which may differ.
 		if pair != "" && len(hosts) > 0 && !c.hasAllHosts(pair) {
@@ -373,7 +373,7 @@ func (c *Change) Tidy() {
 func (d Description) hasAllHosts(pair string) bool {
 	hosts := d.ListHosts(pair)
 	p := d.readPair(hosts[0], pair)
-	return p != nil && !slices.ContainsFunc(d.ListNodes(p), func(n config.PairNode) bool { return !slices.Contains(hosts, n.Name) })
+	return p != nil && !slices.ContainsFunc(d.ListHostsOf(p), func(n config.PairNode) bool { return !slices.Contains(hosts, n.Name) })
 }
 
 func findPair(c *config.Config, name string) *config.Pair {

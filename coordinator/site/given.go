@@ -40,8 +40,8 @@ import (
 const served = "served"
 
 // IsServed reports whether a host has run a VM by its entry in the description.
-func (d Description) IsServed(node, pair string) bool {
-	_, is := d.get(served, node, pair)
+func (d Description) IsServed(host, pair string) bool {
+	_, is := d.get(served, host, pair)
 	return is
 }
 
@@ -66,20 +66,20 @@ func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
 // recordServed notes which VMs this host runs without an entry in its file. Nobody edits the
 // entries of these VMs, so recordServed also updates them: see tidyEntry.
 func (h *Host) recordServed(c *Change) error {
-	node := h.File.Node
-	for pair := range c.list(served, node) {
+	host := h.File.Node
+	for pair := range c.list(served, host) {
 		// The mark ends if the VM has left this host, or if the host's file has the VM by now.
-		if !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
-			c.drop(served, node, pair)
+		if !slices.Contains(c.ListHosts(pair), host) || h.findOwn(c.Description, pair) != nil {
+			c.drop(served, host, pair)
 		}
 	}
 	for pair, source := range h.Sources {
 		// Mark only VMs that came from the description, and for which neither has happened.
-		if source != FromSite || !slices.Contains(c.ListHosts(pair), node) || h.findOwn(c.Description, pair) != nil {
+		if source != FromSite || !slices.Contains(c.ListHosts(pair), host) || h.findOwn(c.Description, pair) != nil {
 			continue
 		}
-		c.put(served, node, pair, "")
-		if err := c.tidyEntry(node, pair); err != nil {
+		c.put(served, host, pair, "")
+		if err := c.tidyEntry(host, pair); err != nil {
 			return err
 		}
 	}
@@ -88,21 +88,21 @@ func (h *Host) recordServed(c *Change) error {
 
 // tidyEntry writes the VM's present hosts into a host's stored entry, and takes removed devices out
 // of it.
-func (c *Change) tidyEntry(node, pair string) error {
-	was := c.readPair(node, pair)
+func (c *Change) tidyEntry(host, pair string) error {
+	was := c.readPair(host, pair)
 	if was == nil {
 		return nil
 	}
 	now, _, unfit := cutRemoved(was, c.list(active, pair))
 	// A stored entry lists at least two hosts, as an entry in a file does.
-	if nodes := c.ListNodes(was); len(nodes) > 1 {
-		now.Nodes = nodes
+	if hosts := c.ListHostsOf(was); len(hosts) > 1 {
+		now.Nodes = hosts
 	}
 	if unfit != nil || maps.Equal(now.ListValues(), was.ListValues()) {
 		return nil
 	}
 	text, err := config.EncodePair(now)
-	c.put(filed, node, pair, string(text))
+	c.put(filed, host, pair, string(text))
 	return err
 }
 
@@ -153,28 +153,28 @@ func (h *Host) findSource(d Description, name string) Source {
 }
 
 // IsGiven reports whether another host has written the entry that the given host has of a VM.
-func (d Description) IsGiven(node, pair string) bool {
-	e, is := d.get(filed, node, pair)
-	return is && e.Node != node
+func (d Description) IsGiven(host, pair string) bool {
+	e, is := d.get(filed, host, pair)
+	return is && e.Host != host
 }
 
 // IsOnlyGiven reports whether the host by has written all entries of a VM, but has no entry itself.
 func (d Description) IsOnlyGiven(by, pair string) bool {
 	hosts := d.ListHosts(pair)
-	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
-		e, _ := d.get(filed, node, pair)
-		return node == by || e.Node != by
+	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(host string) bool {
+		e, _ := d.get(filed, host, pair)
+		return host == by || e.Host != by
 	})
 }
 
 // IsWrittenBy reports whether a command on the host by has written all entries of a VM.
 func (d Description) IsWrittenBy(by, pair string) bool {
 	hosts := d.ListHosts(pair)
-	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(node string) bool {
-		e, _ := d.get(filed, node, pair)
+	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(host string) bool {
+		e, _ := d.get(filed, host, pair)
 		// The host by also writes its own entry when it merely records its file. Such an entry is
 		// not marked as served.
-		return e.Node != by || node == by && !d.IsServed(node, pair)
+		return e.Host != by || host == by && !d.IsServed(host, pair)
 	})
 }
 
@@ -184,30 +184,30 @@ func (d Description) HasOtherVM(by string, p *config.Pair) bool {
 	hosts := d.ListHosts(p.Name)
 	// The name is taken if somebody else has written an entry. It is also taken if an entry cannot
 	// be read, or has another MAC address, as when two commands on the host by use one name.
-	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(node string) bool {
-		given := d.readPair(node, p.Name)
+	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(host string) bool {
+		given := d.readPair(host, p.Name)
 		return given == nil || given.Network.MAC != p.Network.MAC
 	})
 }
 
 // Give writes a host's entry of a VM that is new to that host.
-func (c *Change) Give(node string, p *config.Pair) error {
-	if c.awaitsCleaning(node, p.Name) {
-		return fmt.Errorf("host %s has not yet deleted the images of an earlier VM %s: see colod site", node, p.Name)
+func (c *Change) Give(host string, p *config.Pair) error {
+	if c.awaitsCleaning(host, p.Name) {
+		return fmt.Errorf("host %s has not yet deleted the images of an earlier VM %s: see colod site", host, p.Name)
 	}
-	_, isRemoved := c.get(removed, node, p.Name)
-	_, isMarked := c.get(leftover, node, p.Name)
+	_, isRemoved := c.get(removed, host, p.Name)
+	_, isMarked := c.get(leftover, host, p.Name)
 	// The new entry replaces that of a removed VM, which the host's file may still have.
-	if last, is := c.get(filed, node, p.Name); is && isRemoved && !isMarked {
+	if last, is := c.get(filed, host, p.Name); is && isRemoved && !isMarked {
 		// That host drops the leftover if its file no longer has the removed VM's entry.
-		c.put(leftover, node, p.Name, last.Value)
+		c.put(leftover, host, p.Name, last.Value)
 	}
 	text, err := config.EncodePair(p)
 	// The entry may equal that of a removed VM, and must name this host as its writer even then.
-	c.putAnew(filed, node, p.Name, string(text))
-	c.fileNewerKeys(node, p)
-	c.drop(removed, node, p.Name)
-	c.drop(served, node, p.Name)
+	c.putAnew(filed, host, p.Name, string(text))
+	c.fileNewerKeys(host, p)
+	c.drop(removed, host, p.Name)
+	c.drop(served, host, p.Name)
 	return err
 }
 
@@ -233,13 +233,13 @@ func (h *Host) checkWelcome(p *config.Pair) error {
 // isFamiliar reports whether each host and each bridge of p is also used by a VM of this host's
 // file.
 func (h *Host) isFamiliar(p *config.Pair) bool {
-	var nodes []config.PairNode
+	var hosts []config.PairNode
 	var bridges []string
 	for i := range h.File.Pairs {
-		nodes, bridges = append(nodes, h.File.Pairs[i].Nodes...), append(bridges, h.File.Pairs[i].Bridges()...)
+		hosts, bridges = append(hosts, h.File.Pairs[i].Nodes...), append(bridges, h.File.Pairs[i].Bridges()...)
 	}
 	isStranger := func(n config.PairNode) bool {
-		return !slices.ContainsFunc(nodes, func(o config.PairNode) bool { return o.Name == n.Name && o.Address == n.Address })
+		return !slices.ContainsFunc(hosts, func(o config.PairNode) bool { return o.Name == n.Name && o.Address == n.Address })
 	}
 	isOtherBridge := func(name string) bool { return name != hardware.TestBridge && !slices.Contains(bridges, name) }
 	return !slices.ContainsFunc(p.Nodes, isStranger) && !slices.ContainsFunc(p.Bridges(), isOtherBridge)

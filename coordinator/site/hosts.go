@@ -38,62 +38,62 @@ const (
 const maxHosts = 16
 
 // AddHost makes a host a member.
-func (c *Change) AddHost(node string) { c.put(membership, node, "", isAdded) }
+func (c *Change) AddHost(host string) { c.put(membership, host, "", isAdded) }
 
 // IsMember reports whether a host is to serve every VM.
-func (d Description) IsMember(node string) bool {
-	e, _ := d.get(membership, node, "")
+func (d Description) IsMember(host string) bool {
+	e, _ := d.get(membership, host, "")
 	return e.Value == isAdded
 }
 
-// ListNodes returns the hosts of the VM with the entry p. First come the hosts that p lists and
+// ListHostsOf returns the hosts of the VM with the entry p. First come the hosts that p lists and
 // that were not removed. The members that have joined the VM follow, the earliest member first.
-func (d Description) ListNodes(p *config.Pair) []config.PairNode {
-	nodes := slices.DeleteFunc(slices.Clone(p.Nodes), func(n config.PairNode) bool { return d.IsRemoved(n.Name) })
-	joined := slices.DeleteFunc(d.listOwners(nil, membership), func(node string) bool {
-		_, has := d.get(filed, node, p.Name)
-		_, gone := d.get(removed, node, p.Name)
+func (d Description) ListHostsOf(p *config.Pair) []config.PairNode {
+	hosts := slices.DeleteFunc(slices.Clone(p.Nodes), func(n config.PairNode) bool { return d.IsRemoved(n.Name) })
+	joined := slices.DeleteFunc(d.listOwners(nil, membership), func(host string) bool {
+		_, has := d.get(filed, host, p.Name)
+		_, gone := d.get(removed, host, p.Name)
 		// Leave out a host that has no entry of the VM, that no longer serves it, that is no
 		// member, or that p lists already.
-		return !has || gone || !d.IsMember(node) || p.NodeOf(node).Name != ""
+		return !has || gone || !d.IsMember(host) || p.NodeOf(host).Name != ""
 	})
 	slices.SortStableFunc(joined, func(a, b string) int {
 		return compareEntries(d[joinPath(membership, a, "")], d[joinPath(membership, b, "")])
 	})
-	for _, node := range joined {
-		if theirs := d.readPair(node, p.Name); theirs != nil && theirs.NodeOf(node).Name != "" && len(nodes) < maxHosts {
-			nodes = append(nodes, theirs.NodeOf(node))
+	for _, host := range joined {
+		if theirs := d.readPair(host, p.Name); theirs != nil && theirs.NodeOf(host).Name != "" && len(hosts) < maxHosts {
+			hosts = append(hosts, theirs.NodeOf(host))
 		}
 	}
-	return nodes
+	return hosts
 }
 
 // IsFirstHost reports whether any entry of a VM lists the given host first, so that the host would
 // make the VM's first start. It also reports true if an entry cannot be read.
-func (d Description) IsFirstHost(node, pair string) bool {
+func (d Description) IsFirstHost(hostName, pair string) bool {
 	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool {
 		p := d.readPair(host, pair)
-		return p == nil || slices.IndexFunc(d.ListNodes(p), func(n config.PairNode) bool { return n.Name == node }) == 0
+		return p == nil || slices.IndexFunc(d.ListHostsOf(p), func(n config.PairNode) bool { return n.Name == hostName }) == 0
 	})
 }
 
 // ListUnjoined returns the VMs that this host, as a member, still has to join.
 func (h *Host) ListUnjoined(d Description) []string {
-	node := h.File.Node
-	if !d.IsMember(node) {
+	host := h.File.Node
+	if !d.IsMember(host) {
 		return nil
 	}
 	return slices.DeleteFunc(d.ListPairs(), func(pair string) bool {
 		hosts := d.ListHosts(pair)
-		if len(hosts) == 0 || slices.Contains(hosts, node) {
+		if len(hosts) == 0 || slices.Contains(hosts, host) {
 			return true
 		}
 		// Do not join a VM that was taken out of this host's file. The administrator is probably
 		// removing it from the files, one host after the other.
-		last, theirs := d[joinPath(filed, node, pair)], d.readPair(hosts[0], pair)
+		last, theirs := d[joinPath(filed, host, pair)], d.readPair(hosts[0], pair)
 		// That is so if this host has dropped its own entry, while another host's entry still lists
 		// this host.
-		return last.Gone && last.Node == node && theirs != nil && theirs.NodeOf(node).Name != ""
+		return last.Gone && last.Host == host && theirs != nil && theirs.NodeOf(host).Name != ""
 	})
 }
 
@@ -117,7 +117,7 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 	if p == nil {
 		return nil, nil, fmt.Errorf("the entry of host %s is that of a newer colod: upgrade this host", model)
 	}
-	if p.Nodes = d.ListNodes(p); p.NodeOf(j.Self.Name).Name == "" {
+	if p.Nodes = d.ListHostsOf(p); p.NodeOf(j.Self.Name).Name == "" {
 		p.Nodes = append(p.Nodes, j.Self)
 	}
 	if len(p.Nodes) > maxHosts {

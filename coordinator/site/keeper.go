@@ -184,7 +184,7 @@ type Edit struct {
 func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Change, error) {
 	h, _ := k.Look()
 	now := time.Now().UTC()
-	c := BeginChange(base, Entry{Revision: makeRevision(max(revision, base.Revision()), now), Time: now, Node: h.File.Node, By: e.By})
+	c := BeginChange(base, Entry{Revision: makeRevision(max(revision, base.Revision()), now), Time: now, Host: h.File.Node, By: e.By})
 	// Record the file that the host has run with, and then the file that was read again, if any. To
 	// record a file is to copy its entries into the description. Only the differences between these
 	// two files are shared as edits, which means that they become settings for all hosts.

@@ -16,7 +16,7 @@ const (
 )
 
 // fileNewerKeys records the newer keys of a host's entry that do not have their defaults.
-func (c *Change) fileNewerKeys(node string, p *config.Pair) {
+func (c *Change) fileNewerKeys(host string, p *config.Pair) {
 	defaults, own := new(config.Pair).ListValues(), values{}
 	for key, value := range p.ListValues() {
 		if policy.IsNewer(key) && value != defaults[key] {
@@ -24,16 +24,16 @@ func (c *Change) fileNewerKeys(node string, p *config.Pair) {
 		}
 	}
 	if text, _ := json.Marshal(own); len(own) > 0 { // cannot fail for a map of strings
-		c.put(filedNewer, node, p.Name, string(text))
+		c.put(filedNewer, host, p.Name, string(text))
 	} else {
-		c.drop(filedNewer, node, p.Name)
+		c.drop(filedNewer, host, p.Name)
 	}
 }
 
 // addNewerKeys adds the newer keys to a VM's entry that was read from file/.
-func (d Description) addNewerKeys(node string, p *config.Pair) {
+func (d Description) addNewerKeys(host string, p *config.Pair) {
 	var own values
-	if e, is := d.get(filedNewer, node, p.Name); is && json.Unmarshal([]byte(e.Value), &own) == nil {
+	if e, is := d.get(filedNewer, host, p.Name); is && json.Unmarshal([]byte(e.Value), &own) == nil {
 		for key, value := range own {
 			if policy.IsNewer(key) {
 				_ = p.SetValue(key, value) // a key or value that this colod does not know is left out

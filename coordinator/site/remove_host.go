@@ -14,53 +14,53 @@ import (
 const isRemovedHost = "removed"
 
 // IsRemoved reports whether a host was removed from the site.
-func (d Description) IsRemoved(node string) bool {
-	e, _ := d.get(membership, node, "")
+func (d Description) IsRemoved(host string) bool {
+	e, _ := d.get(membership, host, "")
 	return e.Value == isRemovedHost
 }
 
 // Knows reports whether the description names a host in any way.
-func (d Description) Knows(node string) bool {
-	_, isMarked := d.get(membership, node, "")
-	return isMarked || len(d.list(filed, node)) > 0 || d.findAddress(node) != ""
+func (d Description) Knows(host string) bool {
+	_, isMarked := d.get(membership, host, "")
+	return isMarked || len(d.list(filed, host)) > 0 || d.findAddress(host) != ""
 }
 
 // RemoveHost takes a host out of all VMs. It also writes a Removal of each VM for that host.
 // These delete no image.
-func (c *Change) RemoveHost(node string) {
+func (c *Change) RemoveHost(host string) {
 	for _, pair := range c.ListPairs() {
-		if _, is := c.get(removed, node, pair); !is {
-			c.put(removed, node, pair, "{}")
+		if _, is := c.get(removed, host, pair); !is {
+			c.put(removed, host, pair, "{}")
 		}
-		c.drop(served, node, pair)
+		c.drop(served, host, pair)
 	}
-	c.put(membership, node, "", isRemovedHost)
+	c.put(membership, host, "", isRemovedHost)
 }
 
 // Readmit lets a machine with this IP address take the name of a removed host. The new host is a
 // member, and begins without VMs.
-func (c *Change) Readmit(node, ip string) error {
-	if !c.IsRemoved(node) {
+func (c *Change) Readmit(host, ip string) error {
+	if !c.IsRemoved(host) {
 		return nil
 	}
-	if old, _, _ := net.SplitHostPort(c.findAddress(node)); old != "" && old != ip {
-		return refusef("the entries of some VMs still list the removed host %s at %s, and this machine has %s: give it that address, or another name", node, old, ip)
+	if old, _, _ := net.SplitHostPort(c.findAddress(host)); old != "" && old != ip {
+		return refusef("the entries of some VMs still list the removed host %s at %s, and this machine has %s: give it that address, or another name", host, old, ip)
 	}
 	for _, kind := range []string{filed, filedNewer, removed, served, leftover, ownImages, ownBridge} {
-		for name := range c.list(kind, node) {
-			c.drop(kind, node, name)
+		for name := range c.list(kind, host) {
+			c.drop(kind, host, name)
 		}
 	}
-	c.AddHost(node)
+	c.AddHost(host)
 	return nil
 }
 
 // findAddress returns the address under which another host's entry lists a host, or "".
-func (d Description) findAddress(node string) string {
+func (d Description) findAddress(hostName string) string {
 	for _, pair := range d.ListPairs() {
 		for _, host := range d.ListHosts(pair) {
-			if p := d.readPair(host, pair); p != nil && host != node && p.NodeOf(node).Name != "" {
-				return p.NodeOf(node).Address
+			if p := d.readPair(host, pair); p != nil && host != hostName && p.NodeOf(hostName).Name != "" {
+				return p.NodeOf(hostName).Address
 			}
 		}
 	}
@@ -68,16 +68,16 @@ func (d Description) findAddress(node string) string {
 }
 
 // ExplainLeftEntries says which entries of this host's file list a removed host, or returns "".
-func (h *Host) ExplainLeftEntries(d Description, node string) string {
+func (h *Host) ExplainLeftEntries(d Description, host string) string {
 	var names []string
 	for _, p := range h.File.Pairs {
-		if p.NodeOf(node).Name != "" && slices.Contains(d.ListHosts(p.Name), h.File.Node) && h.findOwn(d, p.Name) != nil {
+		if p.NodeOf(host).Name != "" && slices.Contains(d.ListHosts(p.Name), h.File.Node) && h.findOwn(d, p.Name) != nil {
 			names = append(names, p.Name)
 		}
 	}
 	if len(names) == 0 {
 		return ""
 	}
-	return h.File.File + " still lists host " + node + " for " + strings.Join(names, ", ") +
+	return h.File.File + " still lists host " + host + " for " + strings.Join(names, ", ") +
 		", which has no effect. Run colod config save and colod reload there, or take the host out of your inventory"
 }

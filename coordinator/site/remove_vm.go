@@ -22,9 +22,9 @@ type Removal struct {
 // spares. It also drops the VM's settings. With images, each of these hosts deletes its images.
 func (c *Change) Remove(pair string, images bool, spares []string) error {
 	hosts := slices.Concat(c.ListHosts(pair), spares)
-	for _, node := range c.ListHosts(pair) {
-		if p := c.readPair(node, pair); p != nil {
-			hosts = append(hosts, p.Peers(node)...)
+	for _, host := range c.ListHosts(pair) {
+		if p := c.readPair(host, pair); p != nil {
+			hosts = append(hosts, p.Peers(host)...)
 		}
 	}
 	// hosts has nothing but the spares if no host has an entry of the VM.
@@ -38,8 +38,8 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 		}
 	}
 	text, err := json.Marshal(r)
-	for _, node := range slices.DeleteFunc(hosts, c.IsRemoved) {
-		c.put(removed, node, pair, string(text))
+	for _, host := range slices.DeleteFunc(hosts, c.IsRemoved) {
+		c.put(removed, host, pair, string(text))
 	}
 	for _, kind := range []string{active, pending, once} {
 		for key := range c.list(kind, pair) {
@@ -50,20 +50,20 @@ func (c *Change) Remove(pair string, images bool, spares []string) error {
 }
 
 // LiftRemoval lets a host serve a VM again. Images that the host has not deleted yet stay.
-func (c *Change) LiftRemoval(node, pair string) {
+func (c *Change) LiftRemoval(host, pair string) {
 	// If the host has an entry of a new VM, the leftover stays marked, or it would replace that
 	// entry.
-	if !slices.Contains(c.ListHosts(pair), node) {
-		c.drop(leftover, node, pair)
+	if !slices.Contains(c.ListHosts(pair), host) {
+		c.drop(leftover, host, pair)
 	}
-	c.drop(removed, node, pair)
+	c.drop(removed, host, pair)
 }
 
 // ListRemovals returns a host's removals, by VM.
-func (d Description) ListRemovals(node string) map[string]Removal {
+func (d Description) ListRemovals(host string) map[string]Removal {
 	all := map[string]Removal{}
-	for pair := range d.list(removed, node) {
-		e, _ := d.get(removed, node, pair)
+	for pair := range d.list(removed, host) {
+		e, _ := d.get(removed, host, pair)
 		r := Removal{Revision: e.Revision}
 		if json.Unmarshal([]byte(e.Value), &r) == nil {
 			all[pair] = r
@@ -73,12 +73,12 @@ func (d Description) ListRemovals(node string) map[string]Removal {
 }
 
 // awaitsCleaning reports whether a host still has to delete the images of a VM.
-func (d Description) awaitsCleaning(node, pair string) bool { return d.ListRemovals(node)[pair].Images }
+func (d Description) awaitsCleaning(host, pair string) bool { return d.ListRemovals(host)[pair].Images }
 
 // MarkCleaned records that a host has dealt with the images of a removed VM.
-func (c *Change) MarkCleaned(node, pair string, r Removal) {
-	if e, is := c.get(removed, node, pair); is && e.Revision == r.Revision {
-		c.put(removed, node, pair, "{}") // a Removal with nothing left to delete
+func (c *Change) MarkCleaned(host, pair string, r Removal) {
+	if e, is := c.get(removed, host, pair); is && e.Revision == r.Revision {
+		c.put(removed, host, pair, "{}") // a Removal with nothing left to delete
 	}
 }
 

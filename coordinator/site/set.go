@@ -187,8 +187,8 @@ func (h *Host) listOnHosts(d Description, pair string) (all []values, err error)
 	if pair == "" {
 		return []values{h.Resolve(d).Config.ListValues()}, nil
 	}
-	for _, node := range d.ListHosts(pair) {
-		if p := d.readPair(node, pair); p != nil {
+	for _, host := range d.ListHosts(pair) {
+		if p := d.readPair(host, pair); p != nil {
 			// Ignore settings that do not fit, because the request may be about to correct them.
 			p, _ = layOver(p, d.listTargets(pair), defaultImages)
 			all = append(all, p.ListValues())
@@ -202,9 +202,9 @@ func (h *Host) listOnHosts(d Description, pair string) (all []values, err error)
 
 // ListPairs returns the sorted names of the site's VMs.
 func (d Description) ListPairs() (names []string) {
-	for _, node := range d.listOwners(nil, filed) {
-		for name := range d.list(filed, node) {
-			if _, gone := d.get(removed, node, name); name != "" && !gone && !d.IsRemoved(node) {
+	for _, host := range d.listOwners(nil, filed) {
+		for name := range d.list(filed, host) {
+			if _, gone := d.get(removed, host, name); name != "" && !gone && !d.IsRemoved(host) {
 				names = append(names, name)
 			}
 		}
@@ -231,8 +231,8 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 		}
 		return c.ListValues()[key], err
 	}
-	for _, node := range d.ListHosts(pair) {
-		if p := d.readPair(node, pair); p != nil {
+	for _, host := range d.ListHosts(pair) {
+		if p := d.readPair(host, pair); p != nil {
 			p, _ = layOver(p, d.listTargets(pair), defaultImages)
 			err := p.SetValue(key, text)
 			return p.ListValues()[key], err
@@ -323,8 +323,8 @@ func (h *Host) CheckResult(c *Change, pair string) error {
 		}
 		return nil
 	}
-	for _, node := range c.ListHosts(pair) {
-		p := c.readPair(node, pair)
+	for _, host := range c.ListHosts(pair) {
+		p := c.readPair(host, pair)
 		if p == nil {
 			continue
 		}
@@ -414,7 +414,7 @@ func (d Description) ListSettings() []api.Setting {
 			for _, key := range sortKeys(d.list(kind, pair)) {
 				e, _ := d.get(kind, pair, key)
 				all = append(all, api.Setting{
-					Pair: pair, Key: key, Value: FormatValue(pair, key, e.Value), Pending: kind == pending, Time: e.Time, Node: e.Node, By: e.By,
+					Pair: pair, Key: key, Value: FormatValue(pair, key, e.Value), Pending: kind == pending, Time: e.Time, Node: e.Host, By: e.By,
 				})
 			}
 		}
@@ -428,8 +428,8 @@ func (d Description) ListDifferences() []api.Difference {
 	all := []api.Difference{}
 	for _, pair := range append([]string{""}, d.ListPairs()...) {
 		byKey := map[string]values{}
-		for _, node := range d.ListHosts(pair) {
-			file := d.readFile(node, pair)
+		for _, host := range d.ListHosts(pair) {
+			file := d.readFile(host, pair)
 			for key, value := range file {
 				// It is no difference if a setting overrides the files, if the files may differ in
 				// the key, or if this file does not use the key's section.
@@ -439,13 +439,13 @@ func (d Description) ListDifferences() []api.Difference {
 				if byKey[key] == nil {
 					byKey[key] = values{}
 				}
-				byKey[key][node] = value
+				byKey[key][host] = value
 			}
 		}
 		for _, key := range slices.Sorted(maps.Keys(byKey)) {
 			if v := byKey[key]; len(slices.Compact(slices.Sorted(maps.Values(v)))) > 1 {
-				for node := range v {
-					v[node] = FormatValue(pair, key, v[node])
+				for host := range v {
+					v[host] = FormatValue(pair, key, v[host])
 				}
 				all = append(all, api.Difference{Pair: pair, Key: key, Values: v})
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // This file reads a host's recorded values from the description, and lays settings over a VM's
-// entry (layOver) or over the host's own keys (layOverNode).
+// entry (layOver) or over the host's own keys (layOverHost).
 //
 // A setting is a value in the site's shared description that overrides the hosts' files. To "lay it
 // over" an entry is to return a copy of the entry with that value.
@@ -37,8 +37,8 @@ func sortKeys[M ~map[string]string](m M) []string {
 
 // readPair returns a host's entry of a VM, as the description has recorded it. It returns nil if
 // there is no entry that this colod can read.
-func (d Description) readPair(node, pair string) *config.Pair {
-	e, ok := d.get(filed, node, pair)
+func (d Description) readPair(host, pair string) *config.Pair {
+	e, ok := d.get(filed, host, pair)
 	if !ok {
 		return nil
 	}
@@ -46,21 +46,21 @@ func (d Description) readPair(node, pair string) *config.Pair {
 	if err != nil || p.Name != pair {
 		return nil
 	}
-	d.addNewerKeys(node, p)
+	d.addNewerKeys(host, p)
 	return p
 }
 
 // readFile returns what a host's file said last of a VM, or of the site's keys for "". It returns
 // nil if nothing is recorded.
-func (d Description) readFile(node, pair string) values {
+func (d Description) readFile(host, pair string) values {
 	if pair != "" {
-		if p := d.readPair(node, pair); p != nil {
+		if p := d.readPair(host, pair); p != nil {
 			return listShared(p)
 		}
 		return nil
 	}
 	var v values
-	if e, ok := d.get(filed, node, ""); ok && json.Unmarshal([]byte(e.Value), &v) == nil {
+	if e, ok := d.get(filed, host, ""); ok && json.Unmarshal([]byte(e.Value), &v) == nil {
 		return v
 	}
 	return nil
@@ -174,9 +174,9 @@ func findNewProblems(was, now []string) error {
 	return nil
 }
 
-// layOverNode returns the host's configuration c with the settings of the site's keys. For a key
+// layOverHost returns the host's configuration c with the settings of the site's keys. For a key
 // whose setting is a file's content, place returns the path of a file with that content.
-func layOverNode(c *config.Config, settings values, place func(key, content string) string) (*config.Config, error) {
+func layOverHost(c *config.Config, settings values, place func(key, content string) string) (*config.Config, error) {
 	out := *c
 	var errs []error
 	refused := policy.Check[policy.Entry](c, policy.Setting, policy.Values(settings), policy.Values{}, nil)
@@ -184,7 +184,7 @@ func layOverNode(c *config.Config, settings values, place func(key, content stri
 		value := settings[key]
 		at := slices.IndexFunc(refused, func(r *policy.Refusal) bool { return r.Key == key })
 		switch r := ruleOf("", key); {
-		// A token is no key of the configuration. resolveNode puts the tokens into a file.
+		// A token is no key of the configuration. resolveHost puts the tokens into a file.
 		case strings.HasPrefix(key, tokenPrefix):
 			continue
 		case r&local != 0:

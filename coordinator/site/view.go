@@ -63,7 +63,7 @@ func newView(h *Host) *View {
 // Resolve lays the description over the host's file.
 func (h *Host) Resolve(d Description) *View {
 	v := newView(h)
-	v.Config = h.resolveNode(d, v)
+	v.Config = h.resolveHost(d, v)
 	v.Config.Pairs = nil
 	var entries []*config.Pair
 	for i := range h.File.Pairs {
@@ -142,7 +142,7 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 // are pending, and which do not fit. others are the entries of the host's VMs.
 func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
 	listed := *p
-	listed.Nodes, p = d.ListNodes(p), &listed
+	listed.Nodes, p = d.ListHostsOf(p), &listed
 	settings := d.list(active, p.Name)
 	now, err := h.applyChecked(p, settings, others)
 	if err != nil {
@@ -216,8 +216,8 @@ func listTakenBefore(file *config.Config, d Description) (taken []string) {
 			continue
 		}
 		// This host has inherited one of these entries, or is a spare for the VM.
-		for _, node := range d.ListHosts(name) {
-			if p := d.readPair(node, name); p != nil {
+		for _, host := range d.ListHosts(name) {
+			if p := d.readPair(host, name); p != nil {
 				refused = append(refused, policy.Check[policy.Entry](file, policy.Description, p, policy.Values{}, nil)...)
 			}
 		}
@@ -231,11 +231,11 @@ func listTakenBefore(file *config.Config, d Description) (taken []string) {
 	return slices.Compact(taken)
 }
 
-// resolveNode returns the host's file with the settings of the site's keys. A file without the
+// resolveHost returns the host's file with the settings of the site's keys. A file without the
 // section notify or backup gets that section from another host's file, so that a new host sends
 // notifications too.
-func (h *Host) resolveNode(d Description, v *View) *config.Config {
-	own := h.listNodeValues(d.readFile(h.File.Node, ""))
+func (h *Host) resolveHost(d Description, v *View) *config.Config {
+	own := h.listHostValues(d.readFile(h.File.Node, ""))
 	v.Conflicts = h.findEdits(d, "", own).conflicts
 	settings := values{}
 	for _, section := range []string{"notify", "backup"} {
@@ -270,7 +270,7 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 			v.Files[path] = own[key]
 		}
 	}
-	out, err := layOverNode(h.File, settings, func(key, content string) string {
+	out, err := layOverHost(h.File, settings, func(key, content string) string {
 		if h.Contents[key] == content {
 			return paths[key]
 		}
@@ -291,9 +291,9 @@ func (h *Host) resolveNode(d Description, v *View) *config.Config {
 func (d Description) findSection(self, section string) (newest values) {
 	var at Entry
 	// A removed host counts too, or the notifications would end with its removal.
-	for _, node := range d.listOwners(new(""), filed) {
-		e, _ := d.get(filed, node, "")
-		if file := d.readFile(node, ""); node != self && hasSection(file, section) && compareEntries(e, at) > 0 {
+	for _, host := range d.listOwners(new(""), filed) {
+		e, _ := d.get(filed, host, "")
+		if file := d.readFile(host, ""); host != self && hasSection(file, section) && compareEntries(e, at) > 0 {
 			newest, at = file, e
 		}
 	}

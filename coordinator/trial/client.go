@@ -25,7 +25,7 @@ type echoClient struct {
 
 // keepClient starts the client unless it runs already. It returns how many echoes the client has
 // received, and its error if it has failed.
-func (n *Node) keepClient(target netip.Addr) (echoes int64, problem string) {
+func (n *Trials) keepClient(target netip.Addr) (echoes int64, problem string) {
 	ctx, stop := context.WithCancel(context.Background())
 	if c := (&echoClient{stop: stop}); n.client.CompareAndSwap(nil, c) {
 		go func() { c.failure.Store(new(c.run(ctx, target))) }()

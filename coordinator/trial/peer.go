@@ -30,7 +30,7 @@ import (
 	"colod/netfilter"
 )
 
-// A trial tests two hosts with a temporary VM. trial.go defines Node, which is this host's part in
+// A trial tests two hosts with a temporary VM. trial.go defines Host, which is this host's part in
 // it, and the description of that VM. The VM is removed when its lease ends, and requests renew the
 // lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a host
 // reaches the VM and the other host's bridge.
@@ -69,7 +69,7 @@ type question struct {
 
 type reply struct {
 	Error string        `json:"error,omitempty"`
-	Node  api.TrialNode `json:"node"`
+	Host  api.TrialNode `json:"node"`
 }
 
 // Limits of a request between the hosts of a trial.
@@ -81,7 +81,7 @@ const (
 )
 
 // ask sends a request, and the files after it, to the other host of a trial.
-func (n *Node) ask(ctx context.Context, with string, ask question, files ...io.Reader) (*api.TrialNode, error) {
+func (n *Trials) ask(ctx context.Context, with string, ask question, files ...io.Reader) (*api.TrialNode, error) {
 	limit := patience
 	if len(files) > 0 {
 		limit = withFiles
@@ -120,11 +120,11 @@ func (n *Node) ask(ctx context.Context, with string, ask question, files ...io.R
 	if a.Error != "" {
 		return nil, errors.New(a.Error)
 	}
-	return &a.Node, nil
+	return &a.Host, nil
 }
 
 // offer sends the trial's VM, with its kernel and initrd, to the other host.
-func (n *Node) offer(ctx context.Context, g *guest) error {
+func (n *Trials) offer(ctx context.Context, g *guest) error {
 	ask := question{Do: doBegin, Guest: g}
 	var files []io.Reader
 	for _, part := range []struct {
@@ -148,7 +148,7 @@ func (n *Node) offer(ctx context.Context, g *guest) error {
 }
 
 // Handle answers another host's request about a trial.
-func (n *Node) Handle(ctx context.Context, raw net.Conn, _ bool) {
+func (n *Trials) Handle(ctx context.Context, raw net.Conn, _ bool) {
 	conn, name, err := n.Accept(ctx, raw)
 	if err != nil {
 		return
@@ -157,17 +157,17 @@ func (n *Node) Handle(ctx context.Context, raw net.Conn, _ bool) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	_ = conn.SetDeadline(time.Now().Add(withFiles))
 	var a reply
-	node, err := n.answer(ctx, name, bufio.NewReaderSize(conn, maxTrialAsk))
+	host, err := n.answer(ctx, name, bufio.NewReaderSize(conn, maxTrialAsk))
 	if err != nil {
 		a.Error = err.Error()
 	} else {
-		a.Node = *node
+		a.Host = *host
 	}
 	_ = json.NewEncoder(conn).Encode(a) // fails only if the other host has hung up
 	_ = conn.CloseWrite()
 }
 
-func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.TrialNode, error) {
+func (n *Trials) answer(ctx context.Context, from string, r *bufio.Reader) (*api.TrialNode, error) {
 	line, err := r.ReadSlice('\n')
 	if err != nil {
 		return nil, fmt.Errorf("read the question about a trial: %w", err)
@@ -212,7 +212,7 @@ func (n *Node) answer(ctx context.Context, from string, r *bufio.Reader) (*api.T
 }
 
 // join takes part in the trial that another host begins.
-func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
+func (n *Trials) join(g *guest, kernel, initrd int64, files io.Reader) error {
 	if !Is(g.Pair) {
 		return fmt.Errorf("%q is not the name of a trial", g.Pair)
 	}
@@ -237,7 +237,7 @@ func (n *Node) join(g *guest, kernel, initrd int64, files io.Reader) error {
 
 // Look returns the state of the trial's VM on both hosts, after running the requested step, if any.
 // It also renews the trial's lease.
-func (n *Node) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) {
+func (n *Trials) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) {
 	g := n.guest.Load()
 	if g == nil {
 		return nil, errNone
@@ -279,7 +279,7 @@ func parseAddr(s string) netip.Addr {
 
 // lookHere returns the state of the trial's VM on this host. With sight it also runs the slower
 // checks of the network. host is the address of the other host's bridge.
-func (n *Node) lookHere(ctx context.Context, g *guest, sight bool, host string) *api.TrialNode {
+func (n *Trials) lookHere(ctx context.Context, g *guest, sight bool, host string) *api.TrialNode {
 	t, bridge := n.Here(g.Pair, g.With), n.bridge(g)
 	t.Bridge, t.TimeoutMS = bridge, n.Config.Heartbeat.Timeout.D().Milliseconds()
 	if dev, err := net.InterfaceByName(bridge); err == nil {
@@ -326,7 +326,7 @@ func runsWithKVM(ctx context.Context, qemu *platform.Running) *bool {
 }
 
 // tryRecord measures how long the witness takes to write, or finds out why it would not write.
-func (n *Node) tryRecord(ctx context.Context, pair string) (ms float64, problem, cure string) {
+func (n *Trials) tryRecord(ctx context.Context, pair string) (ms float64, problem, cure string) {
 	ctx, cancel := context.WithTimeout(ctx, n.Config.Arbiter.Limit())
 	defer cancel()
 	began := time.Now()
@@ -342,7 +342,7 @@ func (n *Node) tryRecord(ctx context.Context, pair string) (ms float64, problem,
 }
 
 // sight checks whether this host reaches the VM, by TCP and ARP, and the other host's bridge.
-func (n *Node) sight(ctx context.Context, g *guest, bridge string, host netip.Addr) *api.TrialSight {
+func (n *Trials) sight(ctx context.Context, g *guest, bridge string, host netip.Addr) *api.TrialSight {
 	ctx, cancel := context.WithTimeout(ctx, sightLimit)
 	defer cancel()
 	s := &api.TrialSight{TCPMS: -1, ARPMS: -1, DirectMS: -1}
@@ -379,7 +379,7 @@ func (n *Node) sight(ctx context.Context, g *guest, bridge string, host netip.Ad
 }
 
 // Kill kills the primary, wherever it runs, as a failure would.
-func (n *Node) Kill(ctx context.Context) error {
+func (n *Trials) Kill(ctx context.Context) error {
 	g := n.guest.Load()
 	if g == nil {
 		return errNone
@@ -391,7 +391,7 @@ func (n *Node) Kill(ctx context.Context) error {
 	return err
 }
 
-func (n *Node) killHere(ctx context.Context, name string) error {
+func (n *Trials) killHere(ctx context.Context, name string) error {
 	qemu, primary := n.QEMU(name)
 	if qemu == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)

@@ -21,7 +21,7 @@ const LongestSilence = 2 * time.Second
 // sends one to the VM's pair machine on this host.
 
 // runStep carries out a step of a full trial on the host of its primary.
-func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
+func (n *Trials) runStep(ctx context.Context, g *guest, step string) error {
 	switch step {
 	case "":
 		return nil
@@ -40,13 +40,13 @@ func (n *Node) runStep(ctx context.Context, g *guest, step string) error {
 }
 
 // IsSilent reports whether this host is to send no message about the trial's VM. n may be nil.
-func (n *Node) IsSilent() bool { return n != nil && n.silent.Load() }
+func (n *Trials) IsSilent() bool { return n != nil && n.silent.Load() }
 
 // fallSilent imitates the loss of this host, for the trial's VM only: its QEMU is frozen, and no
 // message about it is sent to the other host. The heartbeats must continue for the other VMs, so
 // fallSilent waits for their timeout itself, and then asks the other host to treat this one as
 // lost.
-func (n *Node) fallSilent(ctx context.Context, g *guest) error {
+func (n *Trials) fallSilent(ctx context.Context, g *guest) error {
 	running, primary := n.QEMU(g.Pair)
 	if running == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
@@ -70,7 +70,7 @@ func (n *Node) fallSilent(ctx context.Context, g *guest) error {
 
 // loseOther reports to the trial's pair machine that the other host is lost, and waits for the
 // takeover.
-func (n *Node) loseOther(ctx context.Context, name, other string) error {
+func (n *Trials) loseOther(ctx context.Context, name, other string) error {
 	n.Lose(name, other)
 	if bounded.PollFor(ctx, lease/2, 20*time.Millisecond, func() (bool, error) {
 		_, primary := n.QEMU(name)

@@ -109,7 +109,7 @@ type Options struct {
 	// Discard ends a VM's driver, and removes all that the host stores for the VM.
 	Discard func(pair string) error
 	// Meet reports to a VM's driver that the other host is up, if it is.
-	Meet func(pair, node string)
+	Meet func(pair, host string)
 	// QEMU returns a VM's QEMU on this host, or nil, and whether it is the primary.
 	QEMU func(pair string) (qemu *platform.Running, primary bool)
 	// Here returns the state of this host and of the VM on it.
@@ -120,11 +120,11 @@ type Options struct {
 	Processors func(with string) int
 	Ask        func(ctx context.Context, name string, op pair.Op) error
 	// Lose reports to a VM's driver that the other host is lost.
-	Lose func(name, node string)
+	Lose func(name, host string)
 }
 
-// Node is this host's part in trials. It takes part in one trial at a time.
-type Node struct {
+// Trials is this host's part in trials. It takes part in one trial at a time.
+type Trials struct {
 	Options
 	changing sync.Mutex            // held while the VM is created or removed
 	guest    atomic.Pointer[guest] // nil: none
@@ -133,19 +133,19 @@ type Node struct {
 	client   atomic.Pointer[echoClient]
 }
 
-func New(o Options) *Node { return &Node{Options: o} }
+func New(o Options) *Trials { return &Trials{Options: o} }
 
-func (n *Node) renew() { n.until.Store(time.Now().Add(lease).UnixNano()) }
+func (n *Trials) renew() { n.until.Store(time.Now().Add(lease).UnixNano()) }
 
-func (n *Node) over(now time.Time) bool { return now.UnixNano() > n.until.Load() }
+func (n *Trials) over(now time.Time) bool { return now.UnixNano() > n.until.Load() }
 
 // renewWhileReading returns a reader that renews the lease at each read, because the transfer of
 // the files may take long.
-func (n *Node) renewWhileReading(r io.Reader) io.Reader { return renewing{r, n} }
+func (n *Trials) renewWhileReading(r io.Reader) io.Reader { return renewing{r, n} }
 
 type renewing struct {
 	io.Reader
-	n *Node
+	n *Trials
 }
 
 func (r renewing) Read(b []byte) (int, error) {
@@ -159,11 +159,11 @@ var (
 	ErrAlone = errors.New("is not connected to any other host; colod must run on both, and a VM in colod.yaml must list both, or both must have the key spare (colod host list shows the known hosts)")
 )
 
-func (n *Node) file(name string) string { return filepath.Join(n.Config.StateDir, "trial", name) }
+func (n *Trials) file(name string) string { return filepath.Join(n.Config.StateDir, "trial", name) }
 
 // diskPath returns the path of the VM's image, which has a directory of its own on the storage of
 // the host's other images.
-func (n *Node) diskPath() string {
+func (n *Trials) diskPath() string {
 	if n.Config.StateDir == "/var/lib/colod" {
 		return "/var/lib/colod-images/.colod-trial/disk.raw"
 	}
@@ -172,7 +172,7 @@ func (n *Node) diskPath() string {
 
 // Begin creates the VM of a trial on this host and on another one. files has the VM's kernel,
 // followed by its initrd.
-func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader) (*api.Trial, error) {
+func (n *Trials) Begin(ctx context.Context, req api.TrialRequest, files io.Reader) (*api.Trial, error) {
 	g, err := n.describe(ctx, req)
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (n *Node) Begin(ctx context.Context, req api.TrialRequest, files io.Reader)
 
 // describe makes the description of a VM for this host and another one. Its machine and the
 // settings of its protection are those of this host's first VM.
-func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, error) {
+func (n *Trials) describe(ctx context.Context, req api.TrialRequest) (*guest, error) {
 	var other config.PairNode
 	var err error
 	_ = bounded.PollFor(ctx, n.Wait, 200*time.Millisecond, func() (bool, error) {
@@ -269,7 +269,7 @@ func (n *Node) describe(ctx context.Context, req api.TrialRequest) (*guest, erro
 }
 
 // chooseDisplay returns the display that a new VM would get.
-func (n *Node) chooseDisplay(ctx context.Context) string {
+func (n *Trials) chooseDisplay(ctx context.Context) string {
 	vm := config.VM{QEMU: cmp.Or(n.Config.Spare.QEMU, "qemu-system-x86_64")}
 	if own := n.findModel(); own != nil {
 		vm = own.VM
@@ -284,7 +284,7 @@ func (n *Node) chooseDisplay(ctx context.Context) string {
 // pair returns the configuration with which this host runs the trial's VM. The description may come
 // from another host, so it decides neither which program runs here nor which files that program
 // reads.
-func (n *Node) pair(g *guest) (*config.Pair, error) {
+func (n *Trials) pair(g *guest) (*config.Pair, error) {
 	p, err := config.DecodePair("VM of the trial", g.Config, n.bridge(g), tapName)
 	if err != nil {
 		return nil, err
@@ -323,7 +323,7 @@ func (n *Node) pair(g *guest) (*config.Pair, error) {
 
 // findModel returns the host's first VM, whose settings the VM of a trial gets; nil if the host has
 // none.
-func (n *Node) findModel() *config.Pair {
+func (n *Trials) findModel() *config.Pair {
 	pairs := n.Pairs()
 	if len(pairs) == 0 {
 		return nil
@@ -331,7 +331,7 @@ func (n *Node) findModel() *config.Pair {
 	return &pairs[0]
 }
 
-func (n *Node) bridge(g *guest) string {
+func (n *Trials) bridge(g *guest) string {
 	switch own := n.findModel(); {
 	case g.Bridge != "":
 		return g.Bridge
@@ -345,7 +345,7 @@ func (n *Node) bridge(g *guest) string {
 
 // storeFiles stores the VM's description, kernel and initrd on this host. The caller holds
 // n.changing.
-func (n *Node) storeFiles(g *guest, kernel, initrd int64, files io.Reader) error {
+func (n *Trials) storeFiles(g *guest, kernel, initrd int64, files io.Reader) error {
 	if _, err := findLinkLocal(n.bridge(g)); !g.Routed && errors.Is(err, errNoIPv6) {
 		return fmt.Errorf("host %s: %w; give the VM a free IPv4 address of the hosts' network instead, such as --address 192.0.2.50/24", n.Config.Node, err)
 	}
@@ -375,7 +375,7 @@ func (n *Node) storeFiles(g *guest, kernel, initrd int64, files io.Reader) error
 }
 
 // explainStorage returns an error that says why the VM's files cannot be stored.
-func (n *Node) explainStorage(err error, size int64) error {
+func (n *Trials) explainStorage(err error, size int64) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return fmt.Errorf("the state directory of host %s is full: free at least %d MB in %s there (%w)", n.Config.Node, size/1e6+1, n.Config.StateDir, err)
 	}
@@ -395,7 +395,7 @@ func writeFile(path string, from io.Reader, size int64) error {
 }
 
 // open starts the driver of the trial's VM. The caller holds n.changing.
-func (n *Node) open(g *guest) error {
+func (n *Trials) open(g *guest) error {
 	p, err := n.pair(g)
 	if err != nil {
 		return err
@@ -408,7 +408,7 @@ func (n *Node) open(g *guest) error {
 }
 
 // End removes the trial's VM from both hosts. It is no error if there is no trial.
-func (n *Node) End(ctx context.Context) error {
+func (n *Trials) End(ctx context.Context) error {
 	g := n.guest.Load()
 	if g == nil {
 		return nil
@@ -421,7 +421,7 @@ func (n *Node) End(ctx context.Context) error {
 }
 
 // Expire removes the trial's VM if its lease has ended by now.
-func (n *Node) Expire(now time.Time) error {
+func (n *Trials) Expire(now time.Time) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	g := n.guest.Load()
@@ -434,7 +434,7 @@ func (n *Node) Expire(now time.Time) error {
 
 // drop removes the trial's VM from this host. last says that the other host has nothing of it any
 // more, so that its records at the witness are removed too.
-func (n *Node) drop(pair string, last bool) error {
+func (n *Trials) drop(pair string, last bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if g := n.guest.Load(); g == nil || g.Pair != pair {
@@ -444,7 +444,7 @@ func (n *Node) drop(pair string, last bool) error {
 }
 
 // remove does the work of drop. The caller holds n.changing.
-func (n *Node) remove(pair string, last bool) error {
+func (n *Trials) remove(pair string, last bool) error {
 	if c := n.client.Swap(nil); c != nil {
 		c.stop()
 	}
@@ -473,7 +473,7 @@ func (n *Node) remove(pair string, last bool) error {
 }
 
 // forget removes what the witness stores about the trial's VM.
-func (n *Node) forget(pair string) error {
+func (n *Trials) forget(pair string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), n.Config.Arbiter.Limit())
 	defer cancel()
 	err := n.Witness.Remove(ctx, pair)
@@ -486,7 +486,7 @@ func (n *Node) forget(pair string) error {
 // Resume continues, for one lease, a trial in which this host took part when colod ended, because a
 // trial may restart colod. If the host has rebooted since, the lease counts as ended, and the
 // remains of the trial are removed.
-func (n *Node) Resume() {
+func (n *Trials) Resume() {
 	g := &guest{}
 	err := statefile.Read(n.file("guest"), kind, g)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -509,7 +509,7 @@ func (n *Node) Resume() {
 }
 
 // Keep removes the VM of a trial whose lease has ended. It runs until ctx ends.
-func (n *Node) Keep(ctx context.Context) {
+func (n *Trials) Keep(ctx context.Context) {
 	t := time.NewTicker(lease / 12)
 	defer t.Stop()
 	for {

@@ -15,8 +15,8 @@ import (
 	"colod/qmp"
 )
 
-// TestOtherNode: another host decides neither what runs here nor what becomes of another VM.
-func TestOtherNode(t *testing.T) {
+// TestOtherHost: another host decides neither what runs here nor what becomes of another VM.
+func TestOtherHost(t *testing.T) {
 	n := New(Options{
 		Config: &config.Config{Node: "b", StateDir: t.TempDir()}, Log: zerolog.Nop(),
 		Pairs: func() []config.Pair { return nil },

@@ -70,10 +70,10 @@ func TestSwap(t *testing.T) {
 // every change is somebody's.
 func TestOneWinner(t *testing.T) {
 	_, dir := open(t)
-	const rounds, nodes = 40, 4
-	wins := make([]int, nodes)
+	const rounds, hosts = 40, 4
+	wins := make([]int, hosts)
 	var wg sync.WaitGroup
-	for n := range nodes {
+	for n := range hosts {
 		f, err := OpenFile(dir) // each as if in a process of its own
 		must.OK(t, err)
 		wg.Go(func() {

@@ -68,7 +68,7 @@ type info struct {
 	Name    string    `json:"name"`
 	Guest   guestInfo `json:"guest"`
 	MoreVMs []Guest   `json:"more_vms,omitempty"`
-	Nodes   []string  `json:"nodes"`
+	Hosts   []string  `json:"nodes"`
 	Primary string    `json:"speaker"`
 	State   string    `json:"state"`
 	Mode    string    `json:"mode,omitempty"`
@@ -87,10 +87,10 @@ func (l *Lab) info(ctx context.Context) (info, error) {
 	}
 	i := info{
 		Name: l.Name, Guest: g, MoreVMs: ListGuests(l)[1:],
-		Nodes: l.Nodes(), Primary: NodeA, State: "unprotected", Accel: l.state.Accel, Shim: l.state.Shim, Dir: l.dir,
+		Hosts: l.Hosts(), Primary: HostA, State: "unprotected", Accel: l.state.Accel, Shim: l.state.Shim, Dir: l.dir,
 	}
 	if l.state.Native {
-		i.Nodes = []string{NodeA}
+		i.Hosts = []string{HostA}
 		return i, nil
 	}
 	st, err := l.Status(ctx)
@@ -209,7 +209,7 @@ func labFlags(c *cobra.Command, opt *Options) {
 	})
 	f.StringVar(&opt.Wire, "wire", "", "rate of the wire between the hosts, such as 1gbit; empty for no limit")
 	f.StringVar(&opt.DiskFile, "disk-file", "", "size of a file on the disk, which the VM reads at a GET of /files/disk/1; empty for none")
-	f.IntVar(&opt.Nodes, "nodes", 2, "2, or 3: host c is a spare")
+	f.IntVar(&opt.Hosts, "nodes", 2, "2, or 3: host c is a spare")
 	f.BoolVar(&opt.Registered, "registered", false, "leave host c out of the VM's list: it is found in the registry")
 	f.BoolVar(&opt.Agent, "agent", false, "run the QEMU guest agent in the VM")
 	f.BoolVar(&opt.Crashes, "on-crash-reboot", false, "reboot the VM when it crashes or hangs")
@@ -285,7 +285,7 @@ func execCommand(name *string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := checkHost(args[0], l.Hosts()); err != nil {
+			if err := checkHost(args[0], l.Namespaces()); err != nil {
 				return err
 			}
 			path, err := exec.LookPath("ip")
@@ -349,7 +349,7 @@ func faultCommand(name *string) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&f.Node, "node", "", "the host to hit: a, b or c")
+	c.Flags().StringVar(&f.Host, "node", "", "the host to hit: a, b or c")
 	c.Flags().StringVar(&f.From, "from", "", "partition: the host whose frames are lost")
 	c.Flags().StringVar(&f.To, "to", "", "partition: the host that they do not reach")
 	c.Flags().IntVar(&f.Path, "path", AllPaths, "cut-path, blip: the path, counted from 0; -1 for all")

@@ -15,7 +15,7 @@ type DelayedWire struct {
 	line *line.Line
 }
 
-var wireSplice = splice{name: "delay", network: replNet, host: NodeB}
+var wireSplice = splice{name: "delay", network: replNet, host: HostB}
 
 // DelayWire puts a DelayedWire between host b and the hosts' network. The caller closes it.
 func (l *Lab) DelayWire(ctx context.Context) (*DelayedWire, error) {

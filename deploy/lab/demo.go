@@ -195,7 +195,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 	if err != nil {
 		return err
 	}
-	d.say(bold, "protected: the primary runs on host "+before.Speaker+", the secondary on host "+otherNode(before.Speaker))
+	d.say(bold, "protected: the primary runs on host "+before.Speaker+", the secondary on host "+otherHost(before.Speaker))
 
 	d.say(plain, "connecting the clients: numbered bytes echoed, a download, an ssh session that counts, redis")
 	session, err := d.lab.Client(ctx, demoClients)
@@ -266,7 +266,7 @@ func (d *demo) run(ctx context.Context, opt Options) error {
 func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error) {
 	deadline := time.Now().Add(2 * time.Minute)
 	for {
-		st, err := d.lab.nodeStatus(ctx, otherNode(victim))
+		st, err := d.lab.hostStatus(ctx, otherHost(victim))
 		if err == nil && st.Speaker != victim {
 			return st, nil
 		}
@@ -274,7 +274,7 @@ func (d *demo) awaitTakeover(ctx context.Context, victim string) (*Status, error
 			if err == nil {
 				err = fmt.Errorf("it is %s: %s", pair.Word(st.State), st.Reason)
 			}
-			return nil, fmt.Errorf("wait for host %s to take over: %w", otherNode(victim), err)
+			return nil, fmt.Errorf("wait for host %s to take over: %w", otherHost(victim), err)
 		}
 		if err := bounded.Sleep(ctx, 2*time.Millisecond); err != nil {
 			return nil, err

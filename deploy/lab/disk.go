@@ -27,31 +27,31 @@ type Disk struct {
 }
 
 // DiskImage is the path of the VM's first disk on a host.
-func (l *Lab) DiskImage(node string) string {
-	if path := l.state.Images[node]; path != "" {
+func (l *Lab) DiskImage(host string) string {
+	if path := l.state.Images[host]; path != "" {
 		return path
 	}
 	switch {
 	case l.state.Own == nil:
-		return filepath.Join(l.storageDir(node), "disk.raw")
+		return filepath.Join(l.storageDir(host), "disk.raw")
 	case l.hasVolumes(), l.state.Frail:
-		return filepath.Join(l.storageDir(node), "disk.qcow2")
+		return filepath.Join(l.storageDir(host), "disk.qcow2")
 	}
-	return filepath.Join(l.layers(node), "disk.qcow2")
+	return filepath.Join(l.layers(host), "disk.qcow2")
 }
 
 // MoreImage is the path of a further disk, the first of which is 0, on a host.
-func (l *Lab) MoreImage(node string, i int) string {
-	return filepath.Join(l.storageDir(node), fmt.Sprintf("more%d.%s", i, l.state.MoreDisks[i].format()))
+func (l *Lab) MoreImage(host string, i int) string {
+	return filepath.Join(l.storageDir(host), fmt.Sprintf("more%d.%s", i, l.state.MoreDisks[i].format()))
 }
 
 func (d Disk) format() string { return cmp.Or(d.Format, "raw") }
 
 // UnformattedDisks are the further disks without a file system, with their images on a host.
-func (l *Lab) UnformattedDisks(node string) (all []Disk) {
+func (l *Lab) UnformattedDisks(host string) (all []Disk) {
 	for i, d := range l.state.MoreDisks {
 		if d.Unformatted {
-			d.Image, d.Format = l.MoreImage(node, i), d.format()
+			d.Image, d.Format = l.MoreImage(host, i), d.format()
 			all = append(all, d)
 		}
 	}
@@ -65,17 +65,17 @@ type diskConfig struct {
 }
 
 // disks are the VM's disks as a host's configuration has them.
-func (l *Lab) disks(node string) (all []diskConfig) {
+func (l *Lab) disks(host string) (all []diskConfig) {
 	if o := l.state.Own; o != nil {
-		all = append(all, diskConfig{l.DiskImage(node), "qcow2", fmt.Sprintf("%dK", o.Size>>10), "replicated", false})
+		all = append(all, diskConfig{l.DiskImage(host), "qcow2", fmt.Sprintf("%dK", o.Size>>10), "replicated", false})
 	}
 	if l.state.Disk != "" {
-		all = append(all, diskConfig{l.DiskImage(node), "raw", l.state.Disk, "replicated", false})
+		all = append(all, diskConfig{l.DiskImage(host), "raw", l.state.Disk, "replicated", false})
 	}
 	for i, d := range l.state.MoreDisks {
 		path := d.Image
 		if path == "" {
-			path = l.MoreImage(node, i)
+			path = l.MoreImage(host, i)
 		}
 		all = append(all, diskConfig{path, d.format(), d.Size, d.Kind, d.Unformatted})
 	}
@@ -84,7 +84,7 @@ func (l *Lab) disks(node string) (all []diskConfig) {
 
 // ResizeDisks writes other sizes of the first disks into a host's configuration file; its daemon
 // reads them when it starts.
-func (l *Lab) ResizeDisks(node string, sizes ...string) error {
+func (l *Lab) ResizeDisks(host string, sizes ...string) error {
 	for i, size := range sizes {
 		if i == 0 {
 			l.state.Disk = size
@@ -92,20 +92,20 @@ func (l *Lab) ResizeDisks(node string, sizes ...string) error {
 			l.state.MoreDisks[i-1].Size = size
 		}
 	}
-	if err := l.writeConfig(node); err != nil {
-		return fmt.Errorf("resize disks of host %s: %w", node, err)
+	if err := l.writeConfig(host); err != nil {
+		return fmt.Errorf("resize disks of host %s: %w", host, err)
 	}
 	return l.save()
 }
 
 // ResizeGuest writes another size of the VM's memory into the configuration file of one host;
 // its daemon reads it when it starts.
-func (l *Lab) ResizeGuest(node, memory string) error {
+func (l *Lab) ResizeGuest(host, memory string) error {
 	all := l.state.Memory
 	defer func() { l.state.Memory = all }()
 	l.state.Memory = memory
-	if err := l.writeConfig(node); err != nil {
-		return fmt.Errorf("resize the VM in the file of host %s: %w", node, err)
+	if err := l.writeConfig(host); err != nil {
+		return fmt.Errorf("resize the VM in the file of host %s: %w", host, err)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (l *Lab) ResizeGuest(node, memory string) error {
 // makeDisks makes the images of host a, with empty file systems. colod makes those of the other
 // hosts.
 func (l *Lab) makeDisks(ctx context.Context) error {
-	for _, d := range append(l.disks(NodeA), listMoreDisks(l, NodeA)...) {
+	for _, d := range append(l.disks(HostA), listMoreDisks(l, HostA)...) {
 		if d.Kind != "replicated" || d.Format != "raw" || d.unformatted {
 			continue
 		}
@@ -121,9 +121,9 @@ func (l *Lab) makeDisks(ctx context.Context) error {
 			return fmt.Errorf("make the VM's disk: %w", err)
 		}
 	}
-	unformatted := l.UnformattedDisks(NodeA)
+	unformatted := l.UnformattedDisks(HostA)
 	if l.state.Bare {
-		unformatted = append(unformatted, l.UnformattedDisks(NodeB)...)
+		unformatted = append(unformatted, l.UnformattedDisks(HostB)...)
 	}
 	for _, d := range unformatted {
 		if err := d.makeUnformatted(ctx); err != nil {

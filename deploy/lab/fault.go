@@ -19,7 +19,7 @@ import (
 // The kinds of faults.
 const (
 	KillQEMU     = "kill-vm"
-	KillNode     = "kill-node"
+	KillHost     = "kill-node"
 	CutPower     = "cut-power"
 	KillColod    = "kill-colod"
 	RestartColod = "restart-colod"
@@ -41,7 +41,7 @@ const (
 )
 
 // FaultKinds are all faults, and the ways to mend them.
-var FaultKinds = []string{KillQEMU, KillNode, CutPower, KillColod, RestartColod, FreezeQEMU, ThawQEMU, MuteVM, UnmuteVM, FreezeColod, ThawColod,
+var FaultKinds = []string{KillQEMU, KillHost, CutPower, KillColod, RestartColod, FreezeQEMU, ThawQEMU, MuteVM, UnmuteVM, FreezeColod, ThawColod,
 	Partition, Isolate, CutPath, CutLAN, CutWitness, Blip, StopWitness, StartWitness, SlowDisk, HangDisk, FillDisk, FailDisk, StarveQEMU, Heal}
 
 // AllPaths as Fault.Path means every path between the hosts.
@@ -50,9 +50,9 @@ const AllPaths = -1
 // Fault is one thing to break or to mend.
 type Fault struct {
 	Kind string
-	// Node is the name of the host that the fault hits. Empty means the primary's host; for heal,
+	// Host is the name of the host that the fault hits. Empty means the primary's host; for heal,
 	// the thaws and unmute-vm every host; for partition none in particular.
-	Node string
+	Host string
 	// From and To of a partition: nothing from one reaches the other; To empty means every other
 	// host.
 	From, To string
@@ -69,8 +69,8 @@ type Fault struct {
 }
 
 // Fault breaks something, or mends it, and says what it did.
-func (l *Lab) Fault(ctx context.Context, kind, node string) (string, error) {
-	return l.Break(ctx, Fault{Kind: kind, Node: node, Path: AllPaths})
+func (l *Lab) Fault(ctx context.Context, kind, host string) (string, error) {
+	return l.Break(ctx, Fault{Kind: kind, Host: host, Path: AllPaths})
 }
 
 // Break breaks something, or mends it, and says what it did.
@@ -78,13 +78,13 @@ func (l *Lab) Break(ctx context.Context, f Fault) (string, error) {
 	if err := l.checkFault(f); err != nil {
 		return "", err
 	}
-	if f.Node == "" && slices.Contains([]string{KillQEMU, KillNode, CutPower, KillColod, RestartColod, FreezeQEMU, MuteVM, FreezeColod, Isolate, CutLAN,
+	if f.Host == "" && slices.Contains([]string{KillQEMU, KillHost, CutPower, KillColod, RestartColod, FreezeQEMU, MuteVM, FreezeColod, Isolate, CutLAN,
 		SlowDisk, HangDisk, FillDisk, FailDisk, StarveQEMU}, f.Kind) {
 		st, err := l.Status(ctx)
 		if err != nil {
 			return "", fmt.Errorf("make fault %s: find the primary: %w (name a host with --node)", f.Kind, err)
 		}
-		f.Node = st.Speaker
+		f.Host = st.Speaker
 	}
 	said, err := l.do(ctx, f)
 	if err != nil {
@@ -97,18 +97,18 @@ func (l *Lab) checkFault(f Fault) error {
 	if !slices.Contains(FaultKinds, f.Kind) {
 		return fmt.Errorf("unknown fault %q: want one of %s", f.Kind, strings.Join(FaultKinds, ", "))
 	}
-	for _, node := range []string{f.Node, f.From, f.To} {
-		if node != "" {
-			if err := checkHost(node, l.Nodes()); err != nil {
+	for _, host := range []string{f.Host, f.From, f.To} {
+		if host != "" {
+			if err := checkHost(host, l.Hosts()); err != nil {
 				return err
 			}
 		}
 	}
-	if l.state.Native && (f.Kind == KillColod || f.Kind == RestartColod || f.Kind == FreezeColod || f.Node == NodeB) {
+	if l.state.Native && (f.Kind == KillColod || f.Kind == RestartColod || f.Kind == FreezeColod || f.Host == HostB) {
 		return fmt.Errorf("make fault %s: this lab has one unprotected VM, on host a", f.Kind)
 	}
 	if f.Kind == CutPower && !l.hasVolumes() {
-		return fmt.Errorf("make fault %s: the hosts of this lab have no file systems of their own: make it with lab up --file-system ext4, or use %s", f.Kind, KillNode)
+		return fmt.Errorf("make fault %s: the hosts of this lab have no file systems of their own: make it with lab up --file-system ext4, or use %s", f.Kind, KillHost)
 	}
 	if f.Path < AllPaths || f.Path >= len(l.paths()) {
 		return fmt.Errorf("make fault %s: there is no path %d: this lab has %d between its hosts, counted from 0 (lab up --paths)", f.Kind, f.Path, len(l.paths()))
@@ -129,17 +129,17 @@ func (l *Lab) checkFault(f Fault) error {
 func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 	switch f.Kind {
 	case KillQEMU:
-		return l.signalQEMU(f.Node, syscall.SIGKILL, "killed")
+		return l.signalQEMU(f.Host, syscall.SIGKILL, "killed")
 	case FreezeQEMU:
-		return l.signalQEMU(f.Node, syscall.SIGSTOP, "froze")
+		return l.signalQEMU(f.Host, syscall.SIGSTOP, "froze")
 	case ThawQEMU:
-		return l.thaw(f.Node, "virtual machine", l.FindQEMU)
+		return l.thaw(f.Host, "virtual machine", l.FindQEMU)
 	case MuteVM:
-		return fmt.Sprintf("unplugged the VM's network device on host %s; QEMU keeps running", f.Node), l.setTap(ctx, f.Node, false)
+		return fmt.Sprintf("unplugged the VM's network device on host %s; QEMU keeps running", f.Host), l.setTap(ctx, f.Host, false)
 	case UnmuteVM:
 		var said []string
-		for _, n := range l.Nodes() {
-			if f.Node == "" || n == f.Node {
+		for _, n := range l.Hosts() {
+			if f.Host == "" || n == f.Host {
 				if err := l.setTap(ctx, n, true); err != nil {
 					return "", err
 				}
@@ -148,55 +148,55 @@ func (l *Lab) do(ctx context.Context, f Fault) (string, error) {
 		}
 		return "plugged in the VM's network device on " + strings.Join(said, ", "), nil
 	case KillColod:
-		return l.signalColod(f.Node, syscall.SIGKILL, "killed")
+		return l.signalColod(f.Host, syscall.SIGKILL, "killed")
 	case FreezeColod:
-		return l.signalColod(f.Node, syscall.SIGSTOP, "froze")
+		return l.signalColod(f.Host, syscall.SIGSTOP, "froze")
 	case ThawColod:
-		return l.thaw(f.Node, "colod", l.Daemon)
+		return l.thaw(f.Host, "colod", l.Daemon)
 	case RestartColod:
-		return l.restartColod(ctx, f.Node)
-	case KillNode:
-		return "killed host " + f.Node + ": every process, and its wires are silent", l.endNode(ctx, f.Node, func() error { return nil })
+		return l.restartColod(ctx, f.Host)
+	case KillHost:
+		return "killed host " + f.Host + ": every process, and its wires are silent", l.endHost(ctx, f.Host, func() error { return nil })
 	case CutPower:
-		return l.cutPower(ctx, f.Node)
+		return l.cutPower(ctx, f.Host)
 	case Partition:
-		if f.Node != "" {
-			return l.isolate(ctx, f.Node)
+		if f.Host != "" {
+			return l.isolate(ctx, f.Host)
 		}
 		return l.partition(ctx, f.From, f.To)
 	case Isolate:
-		return l.isolate(ctx, f.Node)
+		return l.isolate(ctx, f.Host)
 	case CutPath:
 		return l.cutPath(ctx, f.Path, true)
 	case CutLAN:
 		// The host sees it, as with a cable that is pulled.
-		return fmt.Sprintf("pulled host %s's cable to the clients", f.Node), ip(ctx, "-n", l.ns(sw), "link", "set", lanNet.port(f.Node), "down")
+		return fmt.Sprintf("pulled host %s's cable to the clients", f.Host), ip(ctx, "-n", l.ns(sw), "link", "set", lanNet.port(f.Host), "down")
 	case CutWitness:
-		return l.cutWitness(ctx, f.Node, f.Member)
+		return l.cutWitness(ctx, f.Host, f.Member)
 	case Blip:
 		return l.blip(ctx, f.Path, f.For)
 	case SlowDisk, HangDisk, FillDisk, FailDisk:
 		return l.sickenDisk(ctx, f)
 	case StarveQEMU:
-		return l.starveQEMU(f.Node)
+		return l.starveQEMU(f.Host)
 	case StopWitness:
 		return l.stopWitness(f.Member)
 	case StartWitness:
 		return l.startWitness(ctx, f.Member)
 	default:
-		return l.heal(ctx, f.Node)
+		return l.heal(ctx, f.Host)
 	}
 }
 
-func (l *Lab) signalQEMU(node string, sig syscall.Signal, did string) (string, error) {
-	pid, err := l.FindQEMU(node)
+func (l *Lab) signalQEMU(host string, sig syscall.Signal, did string) (string, error) {
+	pid, err := l.FindQEMU(host)
 	if err != nil {
 		return "", err
 	}
 	if err := sendSignal(pid, sig); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s QEMU (process %d) of host %s", did, pid, node), nil
+	return fmt.Sprintf("%s QEMU (process %d) of host %s", did, pid, host), nil
 }
 
 // guestTap is the tap of the VM on each host.
@@ -204,23 +204,23 @@ const guestTap = "vm0"
 
 // setTap makes the VM's tap carry frames, or none: QEMU runs on, is copied to and takes
 // checkpoints.
-func (l *Lab) setTap(ctx context.Context, node string, up bool) error {
+func (l *Lab) setTap(ctx context.Context, host string, up bool) error {
 	state := "down"
 	if up {
 		state = "up"
 	}
-	return ip(ctx, "-n", l.ns(node), "link", "set", guestTap, state)
+	return ip(ctx, "-n", l.ns(host), "link", "set", guestTap, state)
 }
 
-func (l *Lab) signalColod(node string, sig syscall.Signal, did string) (string, error) {
-	pid, err := l.Daemon(node)
+func (l *Lab) signalColod(host string, sig syscall.Signal, did string) (string, error) {
+	pid, err := l.Daemon(host)
 	if err != nil {
 		return "", err
 	}
 	if err := sendSignal(pid, sig); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s colod (process %d) of host %s; its VM keeps running", did, pid, node), nil
+	return fmt.Sprintf("%s colod (process %d) of host %s; its VM keeps running", did, pid, host), nil
 }
 
 // sendSignal sends a signal and, if it is the one that stops, returns when the process stands
@@ -233,10 +233,10 @@ func sendSignal(pid int, sig syscall.Signal) error {
 }
 
 // thaw lets what was frozen go on, on one host or on all.
-func (l *Lab) thaw(node, what string, find func(node string) (int, error)) (string, error) {
+func (l *Lab) thaw(host, what string, find func(host string) (int, error)) (string, error) {
 	var said []string
-	for _, n := range l.Nodes() {
-		if node != "" && n != node {
+	for _, n := range l.Hosts() {
+		if host != "" && n != host {
 			continue
 		}
 		if pid, err := find(n); err == nil && stopped(pid) {
@@ -252,30 +252,30 @@ func (l *Lab) thaw(node, what string, find func(node string) (int, error)) (stri
 	return strings.Join(said, "; "), nil
 }
 
-// endNode ends a host as the loss of its power does: nothing leaves it any
+// endHost ends a host as the loss of its power does: nothing leaves it any
 // more, not even the goodbye that the kernel says for a dead process, and what
 // was in its memory is gone. Its disk stays. silent is called when the host is
 // cut off and its processes are stopped.
-func (l *Lab) endNode(ctx context.Context, node string, silent func() error) error {
+func (l *Lab) endHost(ctx context.Context, host string, silent func() error) error {
 	keep := []string{"lo"}
 	for bridge := range l.bridges() {
 		keep = append(keep, bridge)
 	}
-	for _, n := range l.nodeNetworks() {
+	for _, n := range l.hostNetworks() {
 		keep = append(keep, n.end)
 	}
 	// All stand still at once; nobody is to see that wires and processes go one after the other.
-	for _, pid := range pidsIn(netnsInode(l.ns(node))) {
+	for _, pid := range pidsIn(netnsInode(l.ns(host))) {
 		_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
 	}
-	if err := l.cutAll(ctx, node); err != nil {
+	if err := l.cutAll(ctx, host); err != nil {
 		return err
 	}
-	if err := errors.Join(silent(), killAll(ctx, netnsInode(l.ns(node)))); err != nil {
+	if err := errors.Join(silent(), killAll(ctx, netnsInode(l.ns(host)))); err != nil {
 		return err
 	}
 	var links []string
-	if err := inNetns(l.ns(node), func() error {
+	if err := inNetns(l.ns(host), func() error {
 		ifs, err := net.Interfaces()
 		for _, i := range ifs {
 			links = append(links, i.Name)
@@ -289,11 +289,11 @@ func (l *Lab) endNode(ctx context.Context, node string, silent func() error) err
 			continue
 		}
 		// The other end of a veth pair may be gone with the first.
-		if err := ip(ctx, "-n", l.ns(node), "link", "del", name); err != nil && !strings.Contains(err.Error(), "Cannot find device") {
+		if err := ip(ctx, "-n", l.ns(host), "link", "del", name); err != nil && !strings.Contains(err.Error(), "Cannot find device") {
 			return err
 		}
 	}
-	if err := os.RemoveAll(l.runDir(node)); err != nil {
+	if err := os.RemoveAll(l.runDir(host)); err != nil {
 		return err
 	}
 	return nil
@@ -304,8 +304,8 @@ func (l *Lab) endNode(ctx context.Context, node string, silent func() error) err
 // as before.
 func (l *Lab) partition(ctx context.Context, from, to string) (string, error) {
 	for _, n := range l.paths() {
-		for _, f := range l.Nodes() {
-			for _, t := range l.Nodes() {
+		for _, f := range l.Hosts() {
+			for _, t := range l.Hosts() {
 				if f == t || from != "" && f != from || to != "" && t != to {
 					continue
 				}
@@ -327,8 +327,8 @@ func (l *Lab) partition(ctx context.Context, from, to string) (string, error) {
 }
 
 // isolate cuts all wires of a host.
-func (l *Lab) isolate(ctx context.Context, node string) (string, error) {
-	return "cut all wires of host " + node, l.cutAll(ctx, node)
+func (l *Lab) isolate(ctx context.Context, host string) (string, error) {
+	return "cut all wires of host " + host, l.cutAll(ctx, host)
 }
 
 func (l *Lab) cutPath(ctx context.Context, path int, cut bool) (string, error) {
@@ -340,8 +340,8 @@ func (l *Lab) cutPath(ctx context.Context, path int, cut bool) (string, error) {
 		if path != AllPaths && path != i {
 			continue
 		}
-		for _, node := range l.Nodes() {
-			if err := l.setWire(ctx, n, node, !cut); err != nil {
+		for _, host := range l.Hosts() {
+			if err := l.setWire(ctx, n, host, !cut); err != nil {
 				return "", err
 			}
 		}
@@ -367,10 +367,10 @@ func (l *Lab) blip(ctx context.Context, path int, long time.Duration) (string, e
 
 // cutWitness cuts wires to the witness: a member's, a host's, or with neither
 // those of all hosts.
-func (l *Lab) cutWitness(ctx context.Context, node, member string) (string, error) {
-	hosts := l.Nodes()
-	if node != "" {
-		hosts = []string{node}
+func (l *Lab) cutWitness(ctx context.Context, host, member string) (string, error) {
+	hosts := l.Hosts()
+	if host != "" {
+		hosts = []string{host}
 	}
 	if member != "" {
 		hosts = []string{member}
@@ -384,13 +384,13 @@ func (l *Lab) cutWitness(ctx context.Context, node, member string) (string, erro
 }
 
 // Rejoin mends the wires of a host.
-func (l *Lab) Rejoin(ctx context.Context, node string) error {
-	for _, n := range l.nodeNetworks() {
-		if err := l.setWire(ctx, n, node, true); err != nil {
+func (l *Lab) Rejoin(ctx context.Context, host string) error {
+	for _, n := range l.hostNetworks() {
+		if err := l.setWire(ctx, n, host, true); err != nil {
 			return err
 		}
 		for _, from := range l.networks()[n] {
-			for _, way := range [][2]string{{from, node}, {node, from}} {
+			for _, way := range [][2]string{{from, host}, {host, from}} {
 				if way[0] == way[1] || from == Client || from == Inside {
 					continue
 				}
@@ -408,14 +408,14 @@ const healedWires = "repaired the wires"
 
 // heal mends the wires and sick parts, thaws what is frozen and starts what is not running,
 // the witness's members too. The daemons rebuild the protection by themselves.
-func (l *Lab) heal(ctx context.Context, node string) (string, error) {
+func (l *Lab) heal(ctx context.Context, host string) (string, error) {
 	said := []string{healedWires}
 	for _, m := range l.Members() {
 		if err := l.setWire(ctx, witnessNet, m, true); err != nil {
 			return "", err
 		}
 	}
-	if len(l.Members()) > 0 && node == "" {
+	if len(l.Members()) > 0 && host == "" {
 		started, err := l.startWitness(ctx, "")
 		if err != nil {
 			return "", err
@@ -424,8 +424,8 @@ func (l *Lab) heal(ctx context.Context, node string) (string, error) {
 			said = append(said, started)
 		}
 	}
-	for _, n := range l.Nodes() {
-		if node != "" && n != node {
+	for _, n := range l.Hosts() {
+		if host != "" && n != host {
 			continue
 		}
 		if err := errors.Join(l.healParts(ctx, n), l.Rejoin(ctx, n)); err != nil {

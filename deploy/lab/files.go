@@ -49,7 +49,7 @@ func (l *Lab) addDiskFile(ctx context.Context) error {
 		return errors.New("--disk-file may fill three quarters of the disk: give a larger --disk=SIZE")
 	}
 	for i := range count {
-		if err := writeIntoImage(ctx, l.DiskImage(NodeA), DiskFile.Number+uint64(i), int64(size)); err != nil {
+		if err := writeIntoImage(ctx, l.DiskImage(HostA), DiskFile.Number+uint64(i), int64(size)); err != nil {
 			return err
 		}
 	}

@@ -84,8 +84,8 @@ type Options struct {
 	// Checkpoint is the VM's setting of that name, such as "{idle_interval: 1s}"; "": colod's
 	// defaults.
 	Checkpoint string `json:"Checkpoint"`
-	// Nodes is 2, or 3: then host c is a spare of the VM.
-	Nodes int `json:"Nodes"`
+	// Hosts is 2, or 3: then host c is a spare of the VM.
+	Hosts int `json:"Nodes"`
 	// Registered leaves host c out of the VM's list: only the registry in etcd knows of it.
 	Registered bool `json:"Registered"`
 	// Paths between the hosts: 1, or 2 with a second wire for heartbeats.
@@ -172,7 +172,7 @@ func newLab(name string, progress func(string)) (*Lab, error) {
 	return &Lab{Name: name, dir: filepath.Join(baseDir, name), progress: progress}, nil
 }
 
-func (l *Lab) nodeDir(node string) string { return filepath.Join(l.dir, node) }
+func (l *Lab) hostDir(host string) string { return filepath.Join(l.dir, host) }
 func (l *Lab) stateFile() string          { return filepath.Join(l.dir, "lab.json") }
 
 // imagesInUse are the initial file systems of the labs in a directory.
@@ -360,7 +360,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 	if err := l.save(); err != nil {
 		return nil, err
 	}
-	l.progress("making the hosts " + strings.Join(l.Hosts(), ", "))
+	l.progress("making the hosts " + strings.Join(l.Namespaces(), ", "))
 	if err := l.createNetwork(ctx); err != nil {
 		return nil, err
 	}
@@ -428,7 +428,7 @@ func (opt *Options) complete() error {
 		name     string
 		v        *int
 		def, top int
-	}{{"VMs", &opt.VMs, 1, maxVMs}, {"nodes", &opt.Nodes, 2, maxNodes}, {"paths", &opt.Paths, 1, maxPaths}, {"network cards", &opt.Cards, 1, maxCards}, {"members of the witness", &opt.Members, 1, maxMembers}} {
+	}{{"VMs", &opt.VMs, 1, maxVMs}, {"nodes", &opt.Hosts, 2, maxHosts}, {"paths", &opt.Paths, 1, maxPaths}, {"network cards", &opt.Cards, 1, maxCards}, {"members of the witness", &opt.Members, 1, maxMembers}} {
 		if *f.v == 0 {
 			*f.v = f.def
 		}
@@ -474,15 +474,15 @@ func (opt *Options) complete() error {
 			return fmt.Errorf("bring lab up: %w", err)
 		}
 	}
-	for node, program := range opt.Releases {
-		if !slices.Contains([]string{NodeA, NodeB, NodeC}, node) {
-			return fmt.Errorf("bring lab up: release of host %q: want one of a, b, c", node)
+	for host, program := range opt.Releases {
+		if !slices.Contains([]string{HostA, HostB, HostC}, host) {
+			return fmt.Errorf("bring lab up: release of host %q: want one of a, b, c", host)
 		}
 		if _, err := exec.LookPath(program); err != nil || !filepath.IsAbs(program) {
-			return fmt.Errorf("bring lab up: release of host %s: %q is not the absolute path of a program", node, program)
+			return fmt.Errorf("bring lab up: release of host %s: %q is not the absolute path of a program", host, program)
 		}
 	}
-	if opt.Registered && (opt.Nodes < 3 || opt.Witness != "etcd") {
+	if opt.Registered && (opt.Hosts < 3 || opt.Witness != "etcd") {
 		return errors.New("bring lab up: a registered spare needs a third host and etcd (--nodes 3 --arbiter etcd)")
 	}
 	if opt.Members == 2 {
@@ -605,7 +605,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	for _, ns := range l.namespaces() {
 		inodes = append(inodes, netnsInode(ns))
 	}
-	for _, disk := range l.listFrail(NodeA, NodeB, NodeC) {
+	for _, disk := range l.listFrail(HostA, HostB, HostC) {
 		disk.Kill()
 	}
 	if err := killAll(ctx, inodes...); err != nil {

@@ -39,7 +39,7 @@ func TestOpenOfNoLab(t *testing.T) {
 }
 
 // The configuration that the lab writes is one that the daemon takes.
-func TestNodeConfiguration(t *testing.T) {
+func TestHostConfiguration(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "lab")
 	must.OK(t, err)
 	defer os.RemoveAll(dir)
@@ -50,14 +50,14 @@ func TestNodeConfiguration(t *testing.T) {
 	ca, err := certs.NewAuthority("test", 1e15)
 	must.OK(t, err)
 	must.OK(t, ca.Save(filepath.Join(l.dir, "ca.pem"), filepath.Join(l.dir, "ca.key")))
-	for _, node := range Nodes {
-		must.OK(t, l.writeNode(node, ca))
-		c, err := config.Check(l.configFile(node), nil)
+	for _, host := range Hosts {
+		must.OK(t, l.writeHost(host, ca))
+		c, err := config.Check(l.configFile(host), nil)
 		must.OK(t, err)
 		p := c.Pairs[0]
-		if c.Node != node || c.API.Socket != l.Socket(node) || p.VM.Append != l.state.Append || p.VM.Env["LD_PRELOAD"] != "/shim.so" ||
-			p.VM.SMP != 2 || p.Nodes[0].Name != NodeA || c.Listen != address(replNet, node)+":7420" {
-			t.Errorf("node %s: %+v", node, c)
+		if c.Node != host || c.API.Socket != l.Socket(host) || p.VM.Append != l.state.Append || p.VM.Env["LD_PRELOAD"] != "/shim.so" ||
+			p.VM.SMP != 2 || p.Nodes[0].Name != HostA || c.Listen != address(replNet, host)+":7420" {
+			t.Errorf("node %s: %+v", host, c)
 		}
 		for _, f := range []string{c.TLS.CA, c.TLS.Cert, c.TLS.Key} {
 			if _, err := os.Stat(f); err != nil {
@@ -97,14 +97,14 @@ func TestCountsInOneLine(t *testing.T) {
 
 func TestFaultsAreRefusedWithASentence(t *testing.T) {
 	l := &Lab{Name: "none", dir: "/nonexistent", state: state{Options: Options{Native: true}}}
-	for _, c := range []struct{ kind, node, want string }{
+	for _, c := range []struct{ kind, host, want string }{
 		{"explode", "", "want one of kill-vm"},
 		{KillQEMU, "c", "unknown host"},
 		{KillColod, "", "unprotected"},
-		{KillQEMU, NodeB, "unprotected"},
+		{KillQEMU, HostB, "unprotected"},
 	} {
-		if _, err := l.Fault(t.Context(), c.kind, c.node); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s %s: %v, want %q", c.kind, c.node, err, c.want)
+		if _, err := l.Fault(t.Context(), c.kind, c.host); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s %s: %v, want %q", c.kind, c.host, err, c.want)
 		}
 	}
 }
@@ -133,9 +133,9 @@ func TestOwnVM(t *testing.T) {
 	must.OK(t, own.complete())
 	l := &Lab{Name: "t", dir: dir, state: state{Shim: "/shim.so", Options: Options{
 		Mode: "lockstep", SMP: 1, Memory: "512M", Accel: "tcg", LogLevel: "info", Encryption: "plain", Timeout: defaultTimeout, Own: own}}}
-	must.OK(t, os.Mkdir(l.nodeDir(NodeB), 0o755))
-	must.OK(t, l.writeConfig(NodeB))
-	cfg, err := config.Check(l.configFile(NodeB), nil)
+	must.OK(t, os.Mkdir(l.hostDir(HostB), 0o755))
+	must.OK(t, l.writeConfig(HostB))
+	cfg, err := config.Check(l.configFile(HostB), nil)
 	must.OK(t, err)
 	p := cfg.Pairs[0]
 	if p.Disks[0].Path != "/var/tmp/colod-lab/t/b/disk.qcow2" || p.Disks[0].Size != 2<<30 || p.VM.Memory != 512<<20 || p.VM.Accel != "tcg" ||
@@ -150,10 +150,10 @@ func TestSpareHasItsOwnQEMU(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "lab")
 	must.OK(t, err)
 	defer os.RemoveAll(dir)
-	l := &Lab{Name: "t", dir: dir, state: state{Shim: "/shim.so", Options: Options{Nodes: 3, Members: 1, Registered: true, LogLevel: "info", Timeout: defaultTimeout, QEMU: "/opt/qemu"}}}
-	must.OK(t, os.Mkdir(l.nodeDir(NodeC), 0o755))
-	must.OK(t, l.writeConfig(NodeC))
-	cfg, err := config.Check(l.configFile(NodeC), nil)
+	l := &Lab{Name: "t", dir: dir, state: state{Shim: "/shim.so", Options: Options{Hosts: 3, Members: 1, Registered: true, LogLevel: "info", Timeout: defaultTimeout, QEMU: "/opt/qemu"}}}
+	must.OK(t, os.Mkdir(l.hostDir(HostC), 0o755))
+	must.OK(t, l.writeConfig(HostC))
+	cfg, err := config.Check(l.configFile(HostC), nil)
 	must.OK(t, err)
 	if cfg.OwnQEMU() != "/opt/qemu" || cfg.OwnEnv()["LD_PRELOAD"] != "/shim.so" {
 		t.Errorf("%+v", cfg.Spare)
@@ -188,7 +188,7 @@ func TestSilent(t *testing.T) {
 	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "nothing on its network for 60 s") || !strings.Contains(err, "--uefi") {
 		t.Error(err)
 	}
-	dir := filepath.Join(l.runDir(NodeA), "vm", pairName)
+	dir := filepath.Join(l.runDir(HostA), "vm", pairName)
 	must.OK(t, os.MkdirAll(dir, 0o755))
 	must.OK(t, os.WriteFile(filepath.Join(dir, "console.log"), []byte("Loading\r\n\x1b[2JALERT! /dev/sda1 does not exist.\r\n(initramfs) "), 0o600))
 	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "add --scsi\n") || !strings.HasSuffix(err, "\nLoading\n\\x1b[2JALERT! /dev/sda1 does not exist.\n(initramfs)") {

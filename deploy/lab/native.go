@@ -42,8 +42,8 @@ func (l *Lab) CPU() string {
 // startNative starts the one VM of an unprotected lab, on host a, connected
 // straight to the bridge: the same way as with colod, without colod.
 func (l *Lab) startNative(ctx context.Context) error {
-	ns := l.ns(NodeA)
-	dir := l.nodeDir(NodeA)
+	ns := l.ns(HostA)
+	dir := l.hostDir(HostA)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -60,11 +60,11 @@ func (l *Lab) startNative(ctx context.Context) error {
 	}
 	args = append(args, cards...)
 	if o := l.state.Own; o != nil && o.SCSI {
-		args = append(args, "-drive", "if=none,id=own,format=qcow2,file="+l.DiskImage(NodeA), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=own")
+		args = append(args, "-drive", "if=none,id=own,format=qcow2,file="+l.DiskImage(HostA), "-device", "virtio-scsi-pci", "-device", "scsi-hd,drive=own")
 	} else if o != nil && o.Old {
-		args = append(args, "-drive", "if=ide,format=qcow2,file="+l.DiskImage(NodeA))
+		args = append(args, "-drive", "if=ide,format=qcow2,file="+l.DiskImage(HostA))
 	} else if o != nil {
-		args = append(args, "-drive", "if=virtio,format=qcow2,file="+l.DiskImage(NodeA))
+		args = append(args, "-drive", "if=virtio,format=qcow2,file="+l.DiskImage(HostA))
 	} else {
 		args = append(args, "-kernel", l.state.Kernel, "-initrd", l.state.Initrd, "-append", l.state.Append)
 	}
@@ -72,9 +72,9 @@ func (l *Lab) startNative(ctx context.Context) error {
 		args = append(args, "-device", qmp.EntropyDevice)
 	}
 	if l.state.Disk != "" {
-		args = append(args, "-drive", "if=virtio,format=raw,file="+l.DiskImage(NodeA))
+		args = append(args, "-drive", "if=virtio,format=raw,file="+l.DiskImage(HostA))
 	}
-	for _, d := range l.UnformattedDisks(NodeA) {
+	for _, d := range l.UnformattedDisks(HostA) {
 		args = append(args, "-drive", "if=virtio,format="+d.Format+",file="+d.Image)
 	}
 	if l.state.Screen {
@@ -97,7 +97,7 @@ func (l *Lab) makeNativeCards(ctx context.Context) (args []string, err error) {
 		model = "e1000e"
 	}
 	for i, c := range append([]moreCard{{Bridge: Bridge, Tap: guestTap, MAC: l.mac()}}, l.moreCards()...) {
-		if err := ipBatch(ctx, l.ns(NodeA), fmt.Sprintf(`
+		if err := ipBatch(ctx, l.ns(HostA), fmt.Sprintf(`
 			tuntap add %[1]s mode tap vnet_hdr
 			link set %[1]s txqueuelen 4000 master %[2]s up`, c.Tap, c.Bridge)); err != nil {
 			return nil, err

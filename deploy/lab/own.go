@@ -130,12 +130,12 @@ func (l *Lab) makeOwn(ctx context.Context) error {
 		return err
 	}
 	o.Size = (img.Size + 1023) &^ 1023 // the configuration has no smaller unit
-	for _, node := range l.Nodes() {
-		if err := os.MkdirAll(l.layers(node), 0o700); err != nil {
+	for _, host := range l.Hosts() {
+		if err := os.MkdirAll(l.layers(host), 0o700); err != nil {
 			return fmt.Errorf("make room for the VM's disk: %w", err)
 		}
 	}
-	out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", img.Format, "-b", o.Image, l.DiskImage(NodeA), strconv.FormatInt(o.Size, 10)).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", "-F", img.Format, "-b", o.Image, l.DiskImage(HostA), strconv.FormatInt(o.Size, 10)).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("make a layer on %s: %w: %s", o.Image, err, strings.TrimSpace(string(out)))
 	}
@@ -164,7 +164,7 @@ func (s *state) pci() string {
 }
 
 // layers is the directory of a host's image of a disk of the user's.
-func (l *Lab) layers(node string) string { return filepath.Join(layersDir, l.Name, node) }
+func (l *Lab) layers(host string) string { return filepath.Join(layersDir, l.Name, host) }
 
 // foundFile is where the router notes the VM's address.
 func (l *Lab) foundFile() string { return filepath.Join(l.dir, "address.json") }
@@ -269,7 +269,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 // whyNotStarted is why the colod of host a cannot start the VM; "" if it can, or does not
 // answer.
 func (l *Lab) whyNotStarted(ctx context.Context) string {
-	st, err := l.nodeStatus(ctx, NodeA)
+	st, err := l.hostStatus(ctx, HostA)
 	if err != nil || !pair.FindStatusCause(st.State, st.Reason, pair.Cause(st.Cause)).IsStartFailure() {
 		return ""
 	}
@@ -290,9 +290,9 @@ func explainSilence(after time.Duration, end string) error {
 // quoteConsole returns the last lines of the VM's console on host a, for an error; "" if there are
 // none.
 func (l *Lab) quoteConsole() string {
-	console := filepath.Join(l.runDir(NodeA), "vm", pairName, qmp.FileConsole)
+	console := filepath.Join(l.runDir(HostA), "vm", pairName, qmp.FileConsole)
 	if l.state.Native {
-		console = filepath.Join(l.nodeDir(NodeA), qmp.FileConsole)
+		console = filepath.Join(l.hostDir(HostA), qmp.FileConsole)
 	}
 	text, _ := os.ReadFile(console)
 	if len(text) == 0 {

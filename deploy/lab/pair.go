@@ -21,8 +21,8 @@ import (
 // pairName is the name of the lab's VM.
 const pairName = "guest"
 
-// nodeConfig is the configuration file of a host, as an operator would write it.
-var nodeConfig = template.Must(template.New("colod.yaml").Funcs(template.FuncMap{"q": strconv.Quote}).Parse(
+// hostConfig is the configuration file of a host, as an operator would write it.
+var hostConfig = template.Must(template.New("colod.yaml").Funcs(template.FuncMap{"q": strconv.Quote}).Parse(
 	`# Node {{.Node}} of the lab {{.Lab}}.
 node: {{.Node}}
 listen: {{.Address}}:7420
@@ -133,17 +133,17 @@ pairs:
 {{- end}}
 `))
 
-// writeNode makes the directory of a host: configuration and certificates.
-func (l *Lab) writeNode(node string, authority *certs.Authority) error {
-	dir := l.nodeDir(node)
+// writeHost makes the directory of a host: configuration and certificates.
+func (l *Lab) writeHost(host string, authority *certs.Authority) error {
+	dir := l.hostDir(host)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	id, err := authority.Issue(node, 365*24*time.Hour)
+	id, err := authority.Issue(host, 365*24*time.Hour)
 	if err != nil {
 		return err
 	}
-	if err := id.Save(filepath.Join(dir, node+".pem"), filepath.Join(dir, node+".key")); err != nil {
+	if err := id.Save(filepath.Join(dir, host+".pem"), filepath.Join(dir, host+".key")); err != nil {
 		return err
 	}
 	ca, err := os.ReadFile(filepath.Join(l.dir, "ca.pem"))
@@ -153,23 +153,23 @@ func (l *Lab) writeNode(node string, authority *certs.Authority) error {
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca, 0o644); err != nil {
 		return err
 	}
-	if err := l.introduceHosts(node); err != nil {
+	if err := l.introduceHosts(host); err != nil {
 		return err
 	}
-	return l.writeConfig(node)
+	return l.writeConfig(host)
 }
 
 // introduceHosts tells a host what real hosts know of each other after their setup. The lab boots
 // its VM before the other hosts run, and the VM would otherwise get no port for the guest agent.
-func (l *Lab) introduceHosts(node string) error {
-	if err := os.MkdirAll(l.StateDir(node), 0o700); err != nil {
+func (l *Lab) introduceHosts(host string) error {
+	if err := os.MkdirAll(l.StateDir(host), 0o700); err != nil {
 		return err
 	}
-	for _, other := range l.Nodes() {
-		if other == node || l.state.Releases[other] != "" {
+	for _, other := range l.Hosts() {
+		if other == host || l.state.Releases[other] != "" {
 			continue
 		}
-		if err := os.WriteFile(registry.LocateAgentPortNote(l.StateDir(node), other), nil, 0o600); err != nil {
+		if err := os.WriteFile(registry.LocateAgentPortNote(l.StateDir(host), other), nil, 0o600); err != nil {
 			return err
 		}
 	}
@@ -177,11 +177,11 @@ func (l *Lab) introduceHosts(node string) error {
 }
 
 // writeConfig writes the configuration file of a host.
-func (l *Lab) writeConfig(node string) error {
+func (l *Lab) writeConfig(host string) error {
 	var text strings.Builder
 	type peer struct{ Name, Address, Path string }
-	var nodes []peer
-	for _, n := range l.Nodes() {
+	var hosts []peer
+	for _, n := range l.Hosts() {
 		if l.unlisted(n) {
 			continue
 		}
@@ -189,23 +189,23 @@ func (l *Lab) writeConfig(node string) error {
 		if len(l.paths()) > 1 {
 			p.Path = address(pathNet, n)
 		}
-		nodes = append(nodes, p)
+		hosts = append(hosts, p)
 	}
 	values := map[string]any{
-		"Lab": l.Name, "Node": node, "Address": address(replNet, node), "Nodes": nodes, "Endpoints": l.endpoints(), "Unlisted": l.unlisted(node),
-		"StateDir": l.StateDir(node), "RunDir": l.runDir(node), "Arbiter": filepath.Join(l.dir, "arbiter"),
+		"Lab": l.Name, "Node": host, "Address": address(replNet, host), "Nodes": hosts, "Endpoints": l.endpoints(), "Unlisted": l.unlisted(host),
+		"StateDir": l.StateDir(host), "RunDir": l.runDir(host), "Arbiter": filepath.Join(l.dir, "arbiter"),
 		"Timeout": l.state.Timeout, "Interval": heartbeatInterval(l.state.Timeout), "LogLevel": l.state.LogLevel, "Pair": pairName, "Bridge": Bridge, "MoreCards": l.moreCards(),
-		"MAC": l.mac(), "PCI": l.state.pci(), "CPU": l.CPU(), "State": l.state, "Disks": l.disks(node), "Encryption": l.state.Encryption, "Tap": "vm0",
+		"MAC": l.mac(), "PCI": l.state.pci(), "CPU": l.CPU(), "State": l.state, "Disks": l.disks(host), "Encryption": l.state.Encryption, "Tap": "vm0",
 	}
-	values["VMs"] = listEntries(l, node, values)
-	if err := nodeConfig.Execute(&text, values); err != nil {
+	values["VMs"] = listEntries(l, host, values)
+	if err := hostConfig.Execute(&text, values); err != nil {
 		return err
 	}
 	// Read as the daemon will read it: a mistake here is ours, not the user's.
-	if _, err := config.Parse(l.configFile(node), []byte(text.String())); err != nil {
+	if _, err := config.Parse(l.configFile(host), []byte(text.String())); err != nil {
 		return err
 	}
-	return os.WriteFile(l.configFile(node), []byte(text.String()), 0o644)
+	return os.WriteFile(l.configFile(host), []byte(text.String()), 0o644)
 }
 
 // heartbeatInterval is colod's default, or longer with a long timeout: on a host that needs one,
@@ -225,22 +225,22 @@ func (l *Lab) SetHold(least time.Duration) error {
 // "- ", into the hosts' configuration files; daemons read them when they start.
 func (l *Lab) SetTolerances(rules ...string) error {
 	l.state.Tolerances = rules
-	for _, node := range l.Nodes() {
-		if err := l.writeConfig(node); err != nil {
-			return fmt.Errorf("set tolerances of host %s: %w", node, err)
+	for _, host := range l.Hosts() {
+		if err := l.writeConfig(host); err != nil {
+			return fmt.Errorf("set tolerances of host %s: %w", host, err)
 		}
 	}
 	return l.save()
 }
 
 // unlisted reports whether a host is not in the VM's list of hosts, only in the registry.
-func (l *Lab) unlisted(node string) bool { return l.state.Registered && node == NodeC }
+func (l *Lab) unlisted(host string) bool { return l.state.Registered && host == HostC }
 
-func (l *Lab) runDir(node string) string     { return filepath.Join(l.nodeDir(node), "r") }
-func (l *Lab) configFile(node string) string { return filepath.Join(l.nodeDir(node), "colod.yaml") }
+func (l *Lab) runDir(host string) string     { return filepath.Join(l.hostDir(host), "r") }
+func (l *Lab) configFile(host string) string { return filepath.Join(l.hostDir(host), "colod.yaml") }
 
 // Socket is the path of the control socket of a host's daemon.
-func (l *Lab) Socket(node string) string { return filepath.Join(l.runDir(node), "api.sock") }
+func (l *Lab) Socket(host string) string { return filepath.Join(l.runDir(host), "api.sock") }
 
 // startPair starts the witness and the daemons of all hosts. They start the VM and protect it by
 // themselves.
@@ -255,18 +255,18 @@ func (l *Lab) startPair(ctx context.Context) error {
 	if err := l.createWitness(ctx, authority); err != nil {
 		return err
 	}
-	for _, node := range l.Nodes() {
-		if err := l.writeNode(node, authority); err != nil {
-			return fmt.Errorf("set up host %s: %w", node, err)
+	for _, host := range l.Hosts() {
+		if err := l.writeHost(host, authority); err != nil {
+			return fmt.Errorf("set up host %s: %w", host, err)
 		}
 	}
-	l.progress("starting colod on the hosts " + strings.Join(l.Nodes(), ", ") + ", and the VM on a")
-	for _, node := range l.Nodes() {
-		if err := l.startDaemon(ctx, node); err != nil {
+	l.progress("starting colod on the hosts " + strings.Join(l.Hosts(), ", ") + ", and the VM on a")
+	for _, host := range l.Hosts() {
+		if err := l.startDaemon(ctx, host); err != nil {
 			return err
 		}
 		wait := func() error { return l.AwaitState(ctx, "protected") } // before a spare could take the copy
-		if node == NodeA {
+		if host == HostA {
 			wait = func() error { return l.awaitGuest(ctx) } // it starts much faster while nobody copies it
 		} else if l.state.VMs > 1 {
 			wait = func() error { _, err := AwaitSite(ctx, l); return err }
@@ -280,42 +280,42 @@ func (l *Lab) startPair(ctx context.Context) error {
 
 // startDaemon starts colod in a host's namespace: kept running as by systemd,
 // unless the lab is to leave what ends.
-func (l *Lab) startDaemon(_ context.Context, node string) error {
+func (l *Lab) startDaemon(_ context.Context, host string) error {
 	program := l.state.Program
-	if other := l.state.Releases[node]; other != "" {
+	if other := l.state.Releases[host]; other != "" {
 		program = other
 	}
 	args := []string{program}
 	if l.state.NoRestart {
-		args = append(args, "run", "--config", l.configFile(node))
+		args = append(args, "run", "--config", l.configFile(host))
 	} else {
-		args = append(args, "lab", "keep", l.configFile(node))
+		args = append(args, "lab", "keep", l.configFile(host))
 	}
-	_, err := startIn(l.ns(node), l.withBootID(node, args), filepath.Join(l.nodeDir(node), "colod.log"))
+	_, err := startIn(l.ns(host), l.withBootID(host, args), filepath.Join(l.hostDir(host), "colod.log"))
 	return err
 }
 
 // ensureDaemon starts a host's colod if nothing runs it, and tells whether it
 // did so.
-func (l *Lab) ensureDaemon(ctx context.Context, node string) (started bool, err error) {
-	if _, err := l.Daemon(node); err == nil {
+func (l *Lab) ensureDaemon(ctx context.Context, host string) (started bool, err error) {
+	if _, err := l.Daemon(host); err == nil {
 		return false, nil
 	}
-	if pid := l.keeper(node); pid != 0 {
+	if pid := l.keeper(host); pid != 0 {
 		// It starts the daemon itself, or waits to be told after an orderly end.
 		return true, syscall.Kill(pid, syscall.SIGUSR1)
 	}
-	return true, l.startDaemon(ctx, node)
+	return true, l.startDaemon(ctx, host)
 }
 
 // restartColod ends a host's colod in order and starts it again, as an upgrade
 // does.
-func (l *Lab) restartColod(ctx context.Context, node string) (string, error) {
-	old, err := l.Daemon(node)
+func (l *Lab) restartColod(ctx context.Context, host string) (string, error) {
+	old, err := l.Daemon(host)
 	if err != nil {
 		return "", err
 	}
-	if pid := l.keeper(node); pid != 0 {
+	if pid := l.keeper(host); pid != 0 {
 		err = syscall.Kill(pid, syscall.SIGHUP)
 	} else {
 		err = syscall.Kill(old, syscall.SIGTERM)
@@ -325,17 +325,17 @@ func (l *Lab) restartColod(ctx context.Context, node string) (string, error) {
 	}
 	// colod brings its VMs to rest within 15 s (deploy/systemd/colod.service).
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		pid, err := l.Daemon(node)
+		pid, err := l.Daemon(host)
 		if err == nil && pid != old {
-			return fmt.Sprintf("restarted colod on host %s: process %d after %d", node, pid, old), nil
+			return fmt.Sprintf("restarted colod on host %s: process %d after %d", host, pid, old), nil
 		}
-		if err != nil && l.keeper(node) == 0 {
-			if err := l.startDaemon(ctx, node); err != nil {
+		if err != nil && l.keeper(host) == 0 {
+			if err := l.startDaemon(ctx, host); err != nil {
 				return "", err
 			}
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return "", fmt.Errorf("restart colod on host %s: process %d did not end within a minute", node, old)
+			return "", fmt.Errorf("restart colod on host %s: process %d did not end within a minute", host, old)
 		}
 	}
 }

@@ -21,14 +21,14 @@ import (
 
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
-func (l *Lab) volume(node string) volume.Volume {
-	return volume.Volume{File: filepath.Join(l.layers(node), "volume"), Dir: filepath.Join(l.nodeDir(node), "fs")}
+func (l *Lab) volume(host string) volume.Volume {
+	return volume.Volume{File: filepath.Join(l.layers(host), "volume"), Dir: filepath.Join(l.hostDir(host), "fs")}
 }
 
 // CopyStorage copies a host's whole file system to a file, as a snapshot of LVM would. With back it
 // copies the file to the host, whose power must be cut.
-func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) error {
-	v := l.volume(node)
+func (l *Lab) CopyStorage(ctx context.Context, host, file string, back bool) error {
+	v := l.volume(host)
 	const whileFrozen = `fsfreeze -f "$0" || exit; cp --sparse=always "$1" "$2"; copied=$?; fsfreeze -u "$0" && exit $copied`
 	cmd := exec.Command("sh", "-c", whileFrozen, v.Dir, v.File, file) // the end of ctx would leave it frozen
 	if back {
@@ -38,7 +38,7 @@ func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) err
 		cmd = exec.CommandContext(ctx, "cp", "--sparse=always", file, v.File)
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("copy the file system of host %s: %w: %s", node, err, out)
+		return fmt.Errorf("copy the file system of host %s: %w: %s", host, err, out)
 	}
 	if back {
 		return v.Remount(ctx)
@@ -49,25 +49,25 @@ func (l *Lab) CopyStorage(ctx context.Context, node, file string, back bool) err
 func (l *Lab) hasVolumes() bool { return len(l.state.FileSystems) > 0 }
 
 // storageDir holds a host's images, and as a rule its state_dir.
-func (l *Lab) storageDir(node string) string {
+func (l *Lab) storageDir(host string) string {
 	if l.state.Frail {
-		return l.findFrail(node, ImagesDisk).Dir
+		return l.findFrail(host, ImagesDisk).Dir
 	}
 	if l.hasVolumes() {
-		return l.volume(node).Dir
+		return l.volume(host).Dir
 	}
-	return l.nodeDir(node)
+	return l.hostDir(host)
 }
 
 // StateDir is the state_dir of a host's daemon.
-func (l *Lab) StateDir(node string) string {
+func (l *Lab) StateDir(host string) string {
 	if l.state.Frail {
-		return filepath.Join(l.findFrail(node, StateDisk).Dir, "state")
+		return filepath.Join(l.findFrail(host, StateDisk).Dir, "state")
 	}
-	return filepath.Join(l.storageDir(node), "state")
+	return filepath.Join(l.storageDir(host), "state")
 }
 
-func (l *Lab) bootIDFile(node string) string { return filepath.Join(l.nodeDir(node), "boot_id") }
+func (l *Lab) bootIDFile(host string) string { return filepath.Join(l.hostDir(host), "boot_id") }
 
 // makeVolumes gives the hosts the file systems of the options, in turn.
 func (l *Lab) makeVolumes(ctx context.Context) error {
@@ -75,7 +75,7 @@ func (l *Lab) makeVolumes(ctx context.Context) error {
 		return nil
 	}
 	size := int64(8 << 30) // the file is sparse
-	for _, d := range l.disks(NodeA) {
+	for _, d := range l.disks(HostA) {
 		n, err := config.ParseSize(d.Size)
 		if err != nil {
 			return err
@@ -86,58 +86,58 @@ func (l *Lab) makeVolumes(ctx context.Context) error {
 		size += 4 * int64(n) // former images and snapshots too
 	}
 	if l.state.Frail {
-		for _, disk := range l.listFrail(l.Nodes()...) {
+		for _, disk := range l.listFrail(l.Hosts()...) {
 			if err := disk.Make(ctx, size); err != nil {
 				return fmt.Errorf("make the disk for %s: %w", disk.Dir, err)
 			}
 		}
 		return nil
 	}
-	for i, node := range l.Nodes() {
+	for i, host := range l.Hosts() {
 		kind := l.state.FileSystems[i%len(l.state.FileSystems)]
-		if err := errors.Join(l.volume(node).Make(ctx, kind, size), l.renewBootID(node)); err != nil {
-			return fmt.Errorf("make the file system of host %s: %w", node, err)
+		if err := errors.Join(l.volume(host).Make(ctx, kind, size), l.renewBootID(host)); err != nil {
+			return fmt.Errorf("make the file system of host %s: %w", host, err)
 		}
 	}
 	return nil
 }
 
-func (l *Lab) renewBootID(node string) error {
+func (l *Lab) renewBootID(host string) error {
 	b := make([]byte, 16)
 	rand.Read(b)
-	return os.WriteFile(l.bootIDFile(node), fmt.Appendf(nil, "%x-%x-%x-%x-%x\n", b[:4], b[4:6], b[6:8], b[8:10], b[10:]), 0o644)
+	return os.WriteFile(l.bootIDFile(host), fmt.Appendf(nil, "%x-%x-%x-%x-%x\n", b[:4], b[4:6], b[6:8], b[8:10], b[10:]), 0o644)
 }
 
 // withBootID wraps a command so that it sees the host's boot ID. The mount ends with the command,
 // because "ip netns exec" makes a mount namespace.
-func (l *Lab) withBootID(node string, args []string) []string {
+func (l *Lab) withBootID(host string, args []string) []string {
 	if !l.hasVolumes() {
 		return args
 	}
-	return slices.Concat([]string{"sh", "-c", `mount -n --bind "$0" ` + bootIDPath + ` && exec "$@"`, l.bootIDFile(node)}, args)
+	return slices.Concat([]string{"sh", "-c", `mount -n --bind "$0" ` + bootIDPath + ` && exec "$@"`, l.bootIDFile(host)}, args)
 }
 
 // cutPower kills a host, and loses what it had not synced. Its file system is mounted again at
 // once, so that its files can be looked at while it is off.
-func (l *Lab) cutPower(ctx context.Context, node string) (string, error) {
-	v := l.volume(node)
+func (l *Lab) cutPower(ctx context.Context, host string) (string, error) {
+	v := l.volume(host)
 	// Before the processes end: closing a file makes some file systems write it out.
-	if err := l.endNode(ctx, node, v.Cut); err != nil {
+	if err := l.endHost(ctx, host, v.Cut); err != nil {
 		return "", err
 	}
-	if err := errors.Join(v.Remount(ctx), l.renewBootID(node)); err != nil {
+	if err := errors.Join(v.Remount(ctx), l.renewBootID(host)); err != nil {
 		return "", err
 	}
-	return "cut the power of host " + node + ": what it had not synced is lost", nil
+	return "cut the power of host " + host + ": what it had not synced is lost", nil
 }
 
 // removeVolumes needs no state, which a crash may have left unreadable.
 func (l *Lab) removeVolumes(ctx context.Context) error {
-	for _, node := range []string{NodeA, NodeB, NodeC} {
-		if err := errors.Join(l.removeCPUGroup(node), l.findFrail(node, ImagesDisk).Remove(ctx), l.findFrail(node, StateDisk).Remove(ctx)); err != nil {
+	for _, host := range []string{HostA, HostB, HostC} {
+		if err := errors.Join(l.removeCPUGroup(host), l.findFrail(host, ImagesDisk).Remove(ctx), l.findFrail(host, StateDisk).Remove(ctx)); err != nil {
 			return err
 		}
-		v := l.volume(node)
+		v := l.volume(host)
 		if _, err := os.Stat(v.Dir); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -27,28 +27,28 @@ func TestCutPower(t *testing.T) {
 	t.Cleanup(func() { _ = Down(context.Background(), l.Name) })
 	must.OK(t, l.makeVolumes(ctx))
 	must.OK(t, l.createNetwork(ctx))
-	for _, node := range l.Nodes() {
+	for _, host := range l.Hosts() {
 		shell := func(script string) string {
-			cmd := l.Command(ctx, node, l.withBootID(node, []string{"sh", "-c", "cd " + l.storageDir(node) + " && " + script})...)
+			cmd := l.Command(ctx, host, l.withBootID(host, []string{"sh", "-c", "cd " + l.storageDir(host) + " && " + script})...)
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%s: %v: %s", script, err, out)
 			}
 			return string(out)
 		}
-		inner := volume.Volume{File: l.volume(node).File, Dir: filepath.Join(l.storageDir(node), "inner")}
+		inner := volume.Volume{File: l.volume(host).File, Dir: filepath.Join(l.storageDir(host), "inner")}
 		must.OK(t, os.Mkdir(inner.Dir, 0o700))
 		if err := inner.Cut(); err == nil {
 			t.Fatal("a file system was shut down through a directory that is no mount point")
 		}
 		before := shell("echo old > file && sync file . && echo new | dd of=file conv=notrunc status=none && cat " + bootIDPath)
-		_, err := l.Fault(ctx, CutPower, node)
+		_, err := l.Fault(ctx, CutPower, host)
 		must.OK(t, err)
 		if got := shell("cat file"); got != "old\n" {
-			t.Errorf("node %s has %q after the cut, want what was synced", node, got)
+			t.Errorf("node %s has %q after the cut, want what was synced", host, got)
 		}
 		if after := shell("cat " + bootIDPath); after == before || len(after) != 37 {
-			t.Errorf("boot ID of node %s: %q after %q", node, after, before)
+			t.Errorf("boot ID of node %s: %q after %q", host, after, before)
 		}
 		shell("sleep 100 < file > /dev/null 2>&1 &")
 	}

@@ -17,9 +17,9 @@ type process struct {
 }
 
 // processes lists what runs on a host.
-func (l *Lab) processes(node string) []process {
+func (l *Lab) processes(host string) []process {
 	var all []process
-	for _, pid := range pidsIn(netnsInode(l.ns(node))) {
+	for _, pid := range pidsIn(netnsInode(l.ns(host))) {
 		exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 		if err != nil {
 			continue
@@ -31,33 +31,33 @@ func (l *Lab) processes(node string) []process {
 }
 
 // FindQEMU returns the process ID of a host's QEMU.
-func (l *Lab) FindQEMU(node string) (pid int, err error) {
-	for _, p := range l.processes(node) {
+func (l *Lab) FindQEMU(host string) (pid int, err error) {
+	for _, p := range l.processes(host) {
 		// A QEMU that was only unpacked is started by its own loader.
 		isQEMU := strings.HasPrefix(p.exe, "qemu-system-") || strings.HasPrefix(p.exe, "ld-linux") && strings.Contains(p.arg, "/qemu-system-")
-		if isQEMU && strings.Contains(p.arg, l.nodeDir(node)+"/") && (l.state.VMs <= 1 || strings.Contains(p.arg, "/"+pairName+"/")) {
+		if isQEMU && strings.Contains(p.arg, l.hostDir(host)+"/") && (l.state.VMs <= 1 || strings.Contains(p.arg, "/"+pairName+"/")) {
 			return p.pid, nil
 		}
 	}
-	return 0, fmt.Errorf("find the QEMU of host %s: none runs there", node)
+	return 0, fmt.Errorf("find the QEMU of host %s: none runs there", host)
 }
 
 // Daemon returns the process of a host's colod.
-func (l *Lab) Daemon(node string) (pid int, err error) {
-	if pid = l.withArg(node, " run --config "+l.configFile(node)+" "); pid == 0 {
-		return 0, fmt.Errorf("find the daemon of host %s: none runs there", node)
+func (l *Lab) Daemon(host string) (pid int, err error) {
+	if pid = l.withArg(host, " run --config "+l.configFile(host)+" "); pid == 0 {
+		return 0, fmt.Errorf("find the daemon of host %s: none runs there", host)
 	}
 	return pid, nil
 }
 
 // keeper returns the process that keeps a host's colod running, or 0.
-func (l *Lab) keeper(node string) int {
-	return l.withArg(node, " lab keep "+l.configFile(node)+" ")
+func (l *Lab) keeper(host string) int {
+	return l.withArg(host, " lab keep "+l.configFile(host)+" ")
 }
 
 // withArg finds the program of ours with these words in its command line.
-func (l *Lab) withArg(node, words string) int {
-	for _, p := range l.processes(node) {
+func (l *Lab) withArg(host, words string) int {
+	for _, p := range l.processes(host) {
 		if strings.Contains(p.arg+" ", words) && !strings.HasPrefix(p.exe, "ip") && !strings.Contains(p.arg, bootIDPath) {
 			return p.pid
 		}

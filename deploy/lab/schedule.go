@@ -82,7 +82,7 @@ type choice struct {
 
 // terms are what a schedule depends on beside the seed.
 type terms struct {
-	nodes, paths, members int
+	hosts, paths, members int
 	only                  []string // kinds to choose from; nil = all
 }
 
@@ -93,7 +93,7 @@ func choices(t terms) []choice {
 	sec := time.Second
 	all := []choice{
 		{KillQEMU, both, 6, [2]time.Duration{}},
-		{KillNode, both, 4, [2]time.Duration{0, 5 * sec}},
+		{KillHost, both, 4, [2]time.Duration{0, 5 * sec}},
 		{KillColod, both, 4, [2]time.Duration{}},
 		{RestartColod, both, 3, [2]time.Duration{}},
 		{FreezeQEMU, both, 3, [2]time.Duration{sec / 2, 15 * sec}},
@@ -114,8 +114,8 @@ func choices(t terms) []choice {
 	if t.members > 0 {
 		all = append(all, choice{StopWitness, nil, 3, [2]time.Duration{sec, 10 * sec}}, choice{CutWitness, nil, 2, [2]time.Duration{sec, 10 * sec}})
 	}
-	if t.nodes > 2 {
-		all = append(all, choice{KillNode, []string{roleSpare}, 1, [2]time.Duration{0, 5 * sec}}, choice{opMigrate, nil, 2, [2]time.Duration{}})
+	if t.hosts > 2 {
+		all = append(all, choice{KillHost, []string{roleSpare}, 1, [2]time.Duration{0, 5 * sec}}, choice{opMigrate, nil, 2, [2]time.Duration{}})
 	}
 	return slices.DeleteFunc(all, func(c choice) bool { return len(t.only) > 0 && !slices.Contains(t.only, c.what) })
 }
@@ -156,7 +156,7 @@ func step(seed uint64, n int, t terms) Step {
 	}
 	second, after := rng.IntN(10), time.Duration(rng.IntN(4000))*time.Millisecond
 	also := []string{KillColod + " of speaker", KillColod + " of secondary", KillQEMU + " of secondary", Blip, Partition}[rng.IntN(5)]
-	if second < 2 && (s.What == KillQEMU || s.What == KillNode || s.What == opFailover || s.What == Isolate) && s.On != roleSpare {
+	if second < 2 && (s.What == KillQEMU || s.What == KillHost || s.What == opFailover || s.What == Isolate) && s.On != roleSpare {
 		s.Also, s.After = also, after
 	}
 	away := rng.IntN(10)

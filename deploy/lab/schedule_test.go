@@ -7,7 +7,7 @@ import (
 )
 
 func allTerms() terms {
-	return terms{nodes: 3, paths: 2, members: 3}
+	return terms{hosts: 3, paths: 2, members: 3}
 }
 
 // A step follows from its seed, number and terms alone.
@@ -35,7 +35,7 @@ func TestScheduleIsRepeatable(t *testing.T) {
 
 // What a lab does not have is not asked for.
 func TestScheduleKeepsToItsTerms(t *testing.T) {
-	poor := terms{nodes: 2, paths: 1}
+	poor := terms{hosts: 2, paths: 1}
 	for n := 1; n <= 2000; n++ {
 		s := step(1, n, poor)
 		switch {
@@ -61,7 +61,7 @@ func TestSecondFaultsSpareTheSurvivor(t *testing.T) {
 			continue
 		}
 		seen++
-		if strings.HasPrefix(s.Also, KillQEMU) && s.Also != KillQEMU+" of "+roleSecondary || strings.HasPrefix(s.Also, KillNode) {
+		if strings.HasPrefix(s.Also, KillQEMU) && s.Also != KillQEMU+" of "+roleSecondary || strings.HasPrefix(s.Also, KillHost) {
 			t.Errorf("step %d: %s", n, s)
 		}
 	}

@@ -33,20 +33,20 @@ const (
 // defaultDelay is what a dying disk takes for a write.
 const defaultDelay = 200 * time.Millisecond
 
-func (l *Lab) findFrail(node, disk string) volume.Frail {
-	return volume.Frail{File: filepath.Join(l.layers(node), disk), Dir: filepath.Join(l.nodeDir(node), disk+"-fs")}
+func (l *Lab) findFrail(host, disk string) volume.Frail {
+	return volume.Frail{File: filepath.Join(l.layers(host), disk), Dir: filepath.Join(l.hostDir(host), disk+"-fs")}
 }
 
-func (l *Lab) listFrail(nodes ...string) (all []volume.Frail) {
-	for _, node := range nodes {
-		all = append(all, l.findFrail(node, ImagesDisk), l.findFrail(node, StateDisk))
+func (l *Lab) listFrail(hosts ...string) (all []volume.Frail) {
+	for _, host := range hosts {
+		all = append(all, l.findFrail(host, ImagesDisk), l.findFrail(host, StateDisk))
 	}
 	return all
 }
 
 func (l *Lab) sickenDisk(ctx context.Context, f Fault) (string, error) {
 	which := cmp.Or(f.Disk, ImagesDisk)
-	disk, name := l.findFrail(f.Node, which), fmt.Sprintf("the disk for the %s of host %s", which, f.Node)
+	disk, name := l.findFrail(f.Host, which), fmt.Sprintf("the disk for the %s of host %s", which, f.Host)
 	switch {
 	case !l.state.Frail:
 		return "", errors.New("the hosts of this lab have no disks of their own: make it with lab up --frail")
@@ -66,38 +66,38 @@ func (l *Lab) sickenDisk(ctx context.Context, f Fault) (string, error) {
 // cpuGroup is the cgroup that starves a host's QEMU.
 type cpuGroup struct{ dir, quotaFile, unlimited string }
 
-func (l *Lab) findCPUGroup(node string) cpuGroup {
+func (l *Lab) findCPUGroup(host string) cpuGroup {
 	if _, err := os.Stat("/sys/fs/cgroup/cpu/cpu.cfs_quota_us"); err == nil { // cgroup v1
-		return cpuGroup{"/sys/fs/cgroup/cpu/" + l.ns(node), "cpu.cfs_quota_us", "-1"}
+		return cpuGroup{"/sys/fs/cgroup/cpu/" + l.ns(host), "cpu.cfs_quota_us", "-1"}
 	}
-	return cpuGroup{"/sys/fs/cgroup/" + l.ns(node), "cpu.max", "max"}
+	return cpuGroup{"/sys/fs/cgroup/" + l.ns(host), "cpu.max", "max"}
 }
 
 func (g cpuGroup) writeFile(name, value string) error {
 	return os.WriteFile(filepath.Join(g.dir, name), []byte(value), 0o644)
 }
 
-func (l *Lab) starveQEMU(node string) (string, error) {
-	pid, err := l.FindQEMU(node)
+func (l *Lab) starveQEMU(host string) (string, error) {
+	pid, err := l.FindQEMU(host)
 	if err != nil {
 		return "", err
 	}
-	g := l.findCPUGroup(node)
+	g := l.findCPUGroup(host)
 	const quota = "3000" // microseconds of each 100,000
 	if err := cmp.Or(os.MkdirAll(g.dir, 0o755), g.writeFile(g.quotaFile, quota), g.writeFile("cgroup.procs", strconv.Itoa(pid))); err != nil {
 		return "", fmt.Errorf("%w (it needs the cgroup controller cpu)", err)
 	}
-	return fmt.Sprintf("QEMU (process %d) of host %s gets 3 %% of a processor", pid, node), nil
+	return fmt.Sprintf("QEMU (process %d) of host %s gets 3 %% of a processor", pid, host), nil
 }
 
-func (l *Lab) healParts(ctx context.Context, node string) error {
-	g := l.findCPUGroup(node)
+func (l *Lab) healParts(ctx context.Context, host string) error {
+	g := l.findCPUGroup(host)
 	err := g.writeFile(g.quotaFile, g.unlimited)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	if l.state.Frail {
-		for _, disk := range l.listFrail(node) {
+		for _, disk := range l.listFrail(host) {
 			err = errors.Join(err, disk.Heal(ctx))
 		}
 	}
@@ -105,8 +105,8 @@ func (l *Lab) healParts(ctx context.Context, node string) error {
 }
 
 // removeCPUGroup waits for the last threads of a killed QEMU.
-func (l *Lab) removeCPUGroup(node string) error {
-	g := l.findCPUGroup(node)
+func (l *Lab) removeCPUGroup(host string) error {
+	g := l.findCPUGroup(host)
 	if _, err := os.Stat(g.dir); err != nil {
 		return nil
 	}

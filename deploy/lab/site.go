@@ -31,18 +31,18 @@ func ListGuests(l *Lab) []Guest {
 }
 
 // listMoreDisks returns the disk of each VM but the first, if they have one.
-func listMoreDisks(l *Lab, node string) (all []diskConfig) {
+func listMoreDisks(l *Lab, host string) (all []diskConfig) {
 	for _, g := range ListGuests(l)[1:] {
 		if l.state.Disk != "" {
-			all = append(all, diskConfig{filepath.Join(l.storageDir(node), g.Name+".raw"), "raw", l.state.Disk, "replicated", false})
+			all = append(all, diskConfig{filepath.Join(l.storageDir(host), g.Name+".raw"), "raw", l.state.Disk, "replicated", false})
 		}
 	}
 	return all
 }
 
-// listEntries returns the values of nodeConfig for each VM, from those of the first.
-func listEntries(l *Lab, node string, first map[string]any) []map[string]any {
-	all, disks := []map[string]any{maps.Clone(first)}, listMoreDisks(l, node)
+// listEntries returns the values of hostConfig for each VM, from those of the first.
+func listEntries(l *Lab, host string, first map[string]any) []map[string]any {
+	all, disks := []map[string]any{maps.Clone(first)}, listMoreDisks(l, host)
 	for i, g := range ListGuests(l)[1:] {
 		entry, st := maps.Clone(first), l.state
 		st.Append = strings.NewReplacer(image.GuestIPv4+"/", g.IPv4+"/", image.GuestIPv6+"/", g.IPv6+"/").Replace(st.Append)
@@ -58,10 +58,10 @@ func listEntries(l *Lab, node string, first map[string]any) []map[string]any {
 // ReadPrimaries returns the status of each VM on its primary's host, by name.
 func ReadPrimaries(ctx context.Context, l *Lab) map[string]Status {
 	all := map[string]Status{}
-	for _, node := range l.Nodes() {
-		pairs, _ := l.readPairs(ctx, node) // a host that is off has no primaries
+	for _, host := range l.Hosts() {
+		pairs, _ := l.readPairs(ctx, host) // a host that is off has no primaries
 		for _, st := range pairs {
-			if st.Speaker == node && st.Generation >= all[st.Pair].Generation {
+			if st.Speaker == host && st.Generation >= all[st.Pair].Generation {
 				all[st.Pair] = st
 			}
 		}

@@ -22,11 +22,11 @@ import (
 type Status = api.PairStatus
 
 // get asks a host's daemon; the caller closes the answer's body.
-func (l *Lab) get(ctx context.Context, node, path string) (*http.Response, error) {
+func (l *Lab) get(ctx context.Context, host, path string) (*http.Response, error) {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", l.Socket(node))
+			return (&net.Dialer{}).DialContext(ctx, "unix", l.Socket(host))
 		},
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://colod"+path, nil)
@@ -35,35 +35,35 @@ func (l *Lab) get(ctx context.Context, node, path string) (*http.Response, error
 	}
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask host %s: %w", node, err)
+		return nil, fmt.Errorf("ask host %s: %w", host, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		said, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
-		return nil, fmt.Errorf("ask host %s: %s: %s", node, resp.Status, strings.TrimSpace(string(said)))
+		return nil, fmt.Errorf("ask host %s: %s: %s", host, resp.Status, strings.TrimSpace(string(said)))
 	}
 	return resp, nil
 }
 
 // readPairs asks one host's daemon.
-func (l *Lab) readPairs(ctx context.Context, node string) ([]Status, error) {
+func (l *Lab) readPairs(ctx context.Context, host string) ([]Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	resp, err := l.get(ctx, node, "/v1/status")
+	resp, err := l.get(ctx, host, "/v1/status")
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
 	var answer api.NodeStatus
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 4<<20)).Decode(&answer); err != nil {
-		return nil, fmt.Errorf("ask host %s: %w", node, err)
+		return nil, fmt.Errorf("ask host %s: %w", host, err)
 	}
 	return answer.Pairs, nil
 }
 
-// nodeStatus is what a host reports of the first VM.
-func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
-	pairs, err := l.readPairs(ctx, node)
+// hostStatus is what a host reports of the first VM.
+func (l *Lab) hostStatus(ctx context.Context, host string) (*Status, error) {
+	pairs, err := l.readPairs(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (l *Lab) nodeStatus(ctx context.Context, node string) (*Status, error) {
 			return &st, nil
 		}
 	}
-	return nil, fmt.Errorf("ask host %s: it has no VM %q", node, pairName)
+	return nil, fmt.Errorf("ask host %s: it has no VM %q", host, pairName)
 }
 
 // maxEvent is longer than an event, in bytes.
@@ -80,10 +80,10 @@ const maxEvent = 128 << 10
 
 // Events calls fn for each change of state of a host's VM, the recent past
 // first, until ctx ends or fn returns false.
-func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) error {
+func (l *Lab) Events(ctx context.Context, host string, fn func(api.Event) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	resp, err := l.get(ctx, node, "/v1/events")
+	resp, err := l.get(ctx, host, "/v1/events")
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) 
 			return ctx.Err()
 		}
 		if err != nil {
-			return fmt.Errorf("read events of host %s: %w", node, err)
+			return fmt.Errorf("read events of host %s: %w", host, err)
 		}
 		if e.Pair == pairName && !fn(e) {
 			return nil
@@ -102,27 +102,27 @@ func (l *Lab) Events(ctx context.Context, node string, fn func(api.Event) bool) 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return fmt.Errorf("read events of host %s: its colod has ended", node)
+	return fmt.Errorf("read events of host %s: its colod has ended", host)
 }
 
-// NodeStatus asks the daemon of one host.
-func (l *Lab) NodeStatus(ctx context.Context, node string) (*Status, error) {
-	if err := checkHost(node, l.Nodes()); err != nil {
+// HostStatus asks the daemon of one host.
+func (l *Lab) HostStatus(ctx context.Context, host string) (*Status, error) {
+	if err := checkHost(host, l.Hosts()); err != nil {
 		return nil, err
 	}
-	return l.nodeStatus(ctx, node)
+	return l.hostStatus(ctx, host)
 }
 
 // Status asks all hosts and returns the status from the host that has the primary by the newest
 // record.
 func (l *Lab) Status(ctx context.Context) (*Status, error) {
 	if l.state.Native {
-		return &Status{State: "unprotected", Role: "native", Speaker: NodeA, Reason: "this lab was made without protection"}, nil
+		return &Status{State: "unprotected", Role: "native", Speaker: HostA, Reason: "this lab was made without protection"}, nil
 	}
 	var best *Status
 	var errs []error
-	for _, node := range l.Nodes() {
-		st, err := l.nodeStatus(ctx, node)
+	for _, host := range l.Hosts() {
+		st, err := l.hostStatus(ctx, host)
 		if err != nil {
 			errs = append(errs, err)
 			continue

@@ -14,40 +14,40 @@ import (
 // The hosts of a lab. Each is a network namespace colod-<lab>-<host>.
 const (
 	Client = "client"
-	NodeA  = "a"
-	NodeB  = "b"
-	NodeC  = "c"      // in labs of three hosts
+	HostA  = "a"
+	HostB  = "b"
+	HostC  = "c"      // in labs of three hosts
 	Inside = "inside" // behind the second card of a VM that routes
 	sw     = "sw"     // the switch; only lines run in it
 )
 
-// Nodes are the two hosts of a lab's VM. A third host is a spare: Lab.Nodes tells what a lab has.
-var Nodes = []string{NodeA, NodeB}
+// Hosts are the two hosts of a lab's VM. A third host is a spare: Lab.Hosts tells what a lab has.
+var Hosts = []string{HostA, HostB}
 
 // Bounds of what a lab has.
 const (
-	maxNodes   = 3
+	maxHosts   = 3
 	maxPaths   = 2
 	maxMembers = 3
 	maxCards   = 8
 )
 
-var allNodes = []string{NodeA, NodeB, NodeC}
+var allHosts = []string{HostA, HostB, HostC}
 
 // memberName is the host of the witness's member i, counted from 0.
 func memberName(i int) string { return fmt.Sprintf("m%d", i+1) }
 
-// allHosts are all hosts that any lab may have, the switch included.
-func allHosts() []string {
-	hosts := append([]string{Client, sw}, allNodes...)
+// listNamespaces are all hosts that any lab may have, the switch included.
+func listNamespaces() []string {
+	hosts := append([]string{Client, sw}, allHosts...)
 	for i := range maxMembers {
 		hosts = append(hosts, memberName(i))
 	}
 	return append(hosts, Inside)
 }
 
-// Nodes are the hosts of this lab that run colod.
-func (l *Lab) Nodes() []string { return allNodes[:max(l.state.Nodes, 2)] }
+// Hosts are the hosts of this lab that run colod.
+func (l *Lab) Hosts() []string { return allHosts[:max(l.state.Hosts, 2)] }
 
 // Members are the hosts of the witness's members; none with the file witness.
 func (l *Lab) Members() []string {
@@ -58,9 +58,9 @@ func (l *Lab) Members() []string {
 	return ms
 }
 
-// Hosts are the hosts in which programs can be run.
-func (l *Lab) Hosts() []string {
-	hosts := slices.Concat([]string{Client}, l.Nodes(), l.Members())
+// Namespaces are the hosts in which programs can be run.
+func (l *Lab) Namespaces() []string {
+	hosts := slices.Concat([]string{Client}, l.Hosts(), l.Members())
 	if l.state.Router {
 		hosts = append(hosts, Inside)
 	}
@@ -72,8 +72,8 @@ func (l *Lab) Hosts() []string {
 const (
 	ClientIPv4 = "192.0.2.1"
 	ClientIPv6 = "2001:db8::1"
-	NodeAIPv4  = "198.51.100.1"
-	NodeBIPv4  = "198.51.100.2"
+	HostAIPv4  = "198.51.100.1"
+	HostBIPv4  = "198.51.100.2"
 	GuestMAC   = "52:54:00:c0:10:0d"
 )
 
@@ -141,7 +141,7 @@ func (n network) port(host string) string { return n.name + "-" + host }
 
 // mac is the address of a host's wire. The switch tells by it who sent a frame.
 func (n network) mac(host string) string {
-	return fmt.Sprintf("52:54:00:c0:%02x:%02x", n.kind, slices.Index(allHosts(), host)+1)
+	return fmt.Sprintf("52:54:00:c0:%02x:%02x", n.kind, slices.Index(listNamespaces(), host)+1)
 }
 
 // paths are the networks between the hosts, in order.
@@ -149,8 +149,8 @@ func (l *Lab) paths() []network {
 	return []network{replNet, pathNet}[:max(l.state.Paths, 1)]
 }
 
-// nodeNetworks are all networks that a host is on.
-func (l *Lab) nodeNetworks() []network {
+// hostNetworks are all networks that a host is on.
+func (l *Lab) hostNetworks() []network {
 	all := append([]network{lanNet}, l.paths()...)
 	for _, c := range l.moreCards() {
 		all = append(all, c.network)
@@ -172,22 +172,22 @@ func (l *Lab) bridges() map[string]network {
 
 // networks are all networks with the hosts on them.
 func (l *Lab) networks() map[network][]string {
-	all := map[network][]string{lanNet: append([]string{Client}, l.Nodes()...)}
+	all := map[network][]string{lanNet: append([]string{Client}, l.Hosts()...)}
 	for _, c := range l.moreCards() {
-		all[c.network] = append([]string{l.findNeighbor(c)}, l.Nodes()...)
+		all[c.network] = append([]string{l.findNeighbor(c)}, l.Hosts()...)
 	}
 	for _, n := range l.paths() {
-		all[n] = l.Nodes()
+		all[n] = l.Hosts()
 	}
 	if l.state.Members > 0 {
-		all[witnessNet] = append(append([]string(nil), l.Nodes()...), l.Members()...)
+		all[witnessNet] = append(append([]string(nil), l.Hosts()...), l.Members()...)
 	}
 	return all
 }
 
 // address is the IPv4 address of a host or member on a network; the lan has no address of theirs.
 func address(n network, host string) string {
-	i := slices.Index(allNodes, host)
+	i := slices.Index(allHosts, host)
 	switch {
 	case n == replNet && i >= 0:
 		return fmt.Sprintf("198.51.100.%d", i+1)
@@ -204,12 +204,12 @@ func address(n network, host string) string {
 	return ""
 }
 
-// otherNode returns the other one of the hosts a and b.
-func otherNode(node string) string {
-	if node == NodeB {
-		return NodeA
+// otherHost returns the other one of the hosts a and b.
+func otherHost(host string) string {
+	if host == HostB {
+		return HostA
 	}
-	return NodeB
+	return HostB
 }
 
 // ns returns the namespace of a host.
@@ -218,7 +218,7 @@ func (l *Lab) ns(host string) string { return "colod-" + l.Name + "-" + host }
 // namespaces are all that a lab of this name can have, there or not.
 func (l *Lab) namespaces() []string {
 	var all []string
-	for _, h := range allHosts() {
+	for _, h := range listNamespaces() {
 		all = append(all, l.ns(h))
 	}
 	return all
@@ -230,7 +230,7 @@ func (l *Lab) namespaces() []string {
 // All networks go through the switch, where a wire can be cut without either
 // end noticing: no carrier loss, no reset, as when a switch or a host dies.
 func (l *Lab) createNetwork(ctx context.Context) error {
-	for _, host := range append([]string{sw}, l.Hosts()...) {
+	for _, host := range append([]string{sw}, l.Namespaces()...) {
 		ns := l.ns(host)
 		if err := ip(ctx, "netns", "add", ns); err != nil {
 			return err
@@ -271,9 +271,9 @@ func (l *Lab) createNetwork(ctx context.Context) error {
 			}
 		}
 	}
-	for _, node := range l.Nodes() {
+	for _, host := range l.Hosts() {
 		for bridge, n := range l.bridges() {
-			if err := ipBatch(ctx, l.ns(node), fmt.Sprintf(`
+			if err := ipBatch(ctx, l.ns(host), fmt.Sprintf(`
 				link add %[1]s type bridge mcast_snooping 0 forward_delay 0
 				link set %[1]s up
 				link set %[2]s master %[1]s up`, bridge, n.end)); err != nil {
@@ -319,10 +319,10 @@ func (l *Lab) setWire(ctx context.Context, n network, host string, joined bool) 
 
 // cutAll takes all wires of a host out of their networks in one go, the
 // witness's first: a host that loses one after the other may use what is left.
-func (l *Lab) cutAll(ctx context.Context, node string) error {
+func (l *Lab) cutAll(ctx context.Context, host string) error {
 	var batch strings.Builder
-	for _, n := range slices.Backward(l.nodeNetworks()) {
-		fmt.Fprintf(&batch, "link set %s nomaster\n", n.port(node))
+	for _, n := range slices.Backward(l.hostNetworks()) {
+		fmt.Fprintf(&batch, "link set %s nomaster\n", n.port(host))
 	}
 	return ipBatch(ctx, l.ns(sw), batch.String())
 }
@@ -344,7 +344,7 @@ func dropCode(mac string) (string, error) {
 // again. The other direction is not touched, and nobody is told: frames vanish
 // in the switch on their way to the receiver.
 func (l *Lab) block(ctx context.Context, n network, from, to string, blocked bool) error {
-	prio := fmt.Sprint(100 + slices.Index(allHosts(), from))
+	prio := fmt.Sprint(100 + slices.Index(listNamespaces(), from))
 	dev := []string{"dev", n.port(to), "egress", "protocol", "all", "prio", prio}
 	// What is there of an earlier block of the same two goes first: there is one filter at most.
 	if err := l.tc(ctx, append([]string{"filter", "del"}, dev...)...); err != nil && !absentRule(err) {

@@ -36,7 +36,7 @@ type TortureOptions struct {
 type TortureReport struct {
 	OK        bool             `json:"ok"`
 	Seed      uint64           `json:"seed"`
-	Nodes     int              `json:"nodes"`
+	Hosts     int              `json:"nodes"`
 	Paths     int              `json:"paths"`
 	Members   int              `json:"members"` // members of etcd; 0 = the witness is a directory
 	Accel     string           `json:"accel"`
@@ -152,8 +152,8 @@ func (t *torture) fail(format string, args ...any) {
 
 func (t *torture) run(ctx context.Context) error {
 	l, r := t.lab, t.report
-	t.terms = terms{nodes: len(l.Nodes()), paths: len(l.paths()), members: len(l.Members()), only: t.opt.Only}
-	r.Nodes, r.Paths, r.Members, r.Accel = t.terms.nodes, t.terms.paths, t.terms.members, l.state.Accel
+	t.terms = terms{hosts: len(l.Hosts()), paths: len(l.paths()), members: len(l.Members()), only: t.opt.Only}
+	r.Hosts, r.Paths, r.Members, r.Accel = t.terms.hosts, t.terms.paths, t.terms.members, l.state.Accel
 	if len(choices(t.terms)) == 0 {
 		return fmt.Errorf("torture lab: no kind of step is left of %s", strings.Join(t.opt.Only, ", "))
 	}
@@ -171,7 +171,7 @@ func (t *torture) run(ctx context.Context) error {
 	}
 	defer func() { t.session.Close() }()
 	t.usage = NewUsageLog()
-	t.say(fmt.Sprintf("seed %d, %d nodes, %d paths, %d members of etcd, %s", t.opt.Seed, r.Nodes, r.Paths, r.Members, r.Accel))
+	t.say(fmt.Sprintf("seed %d, %d nodes, %d paths, %d members of etcd, %s", t.opt.Seed, r.Hosts, r.Paths, r.Members, r.Accel))
 	began := time.Now() // on a slow machine, connecting may have taken longer than a short torture
 	for n := t.opt.From; time.Since(began) < t.opt.For && ctx.Err() == nil; n++ {
 		if t.opt.Steps > 0 && n >= t.opt.From+t.opt.Steps {
@@ -326,7 +326,7 @@ func (t *torture) step(ctx context.Context, s Step) (sr StepReport) {
 		t.networkBack = mended.Add(13 * time.Second) // colod notices the cable, and then waits 10 s
 	}
 	refusable := s.What == opFailover && s.Away != "" // without the witness a failover is refused, and the VM keeps running
-	if sr.Error == "" && !refusable && slices.Contains([]string{KillQEMU, KillNode, KillColod, opFailover}, s.What) && s.On != roleSpare {
+	if sr.Error == "" && !refusable && slices.Contains([]string{KillQEMU, KillHost, KillColod, opFailover}, s.What) && s.On != roleSpare {
 		// Nothing of the sort may pass unnoticed.
 		if err := t.awaitChange(ctx, before); err != nil {
 			sr.Error = err.Error()
@@ -392,7 +392,7 @@ func (t *torture) turns(before wiretap.Report, sr *StepReport) {
 		return
 	}
 	for _, turn := range now.Last[max(0, len(now.Last)-int(sr.Turns)-1):] {
-		t.say(fmt.Sprintf("        %s heard from %s to %s, %d frames, first %s", turn.Node, turn.From.Format("05.000000"), turn.To.Format("05.000000"), turn.Frames, turn.First))
+		t.say(fmt.Sprintf("        %s heard from %s to %s, %d frames, first %s", turn.Host, turn.From.Format("05.000000"), turn.To.Format("05.000000"), turn.Frames, turn.First))
 	}
 }
 
@@ -408,8 +408,8 @@ func (t *torture) unprovoked(before, after *Status, when string) {
 }
 
 // lastLoss is the newest reason in a host's log for which protection ended.
-func (l *Lab) lastLoss(node string) string {
-	data, _ := os.ReadFile(filepath.Join(l.nodeDir(node), "colod.log"))
+func (l *Lab) lastLoss(host string) string {
+	data, _ := os.ReadFile(filepath.Join(l.hostDir(host), "colod.log"))
 	lines := strings.Split(string(data), "\n")
 	for _, line := range slices.Backward(lines) {
 		isDrop := strings.Contains(line, "state=promoting") && (strings.Contains(line, "from=protected") || strings.Contains(line, "from=checkpointing"))
@@ -499,7 +499,7 @@ func (t *torture) carryOut(ctx context.Context, s Step, before *Status, sr *Step
 		said, err = t.operate(ctx, s, before, sr)
 		held = 0
 	default:
-		said, err = t.lab.Break(ctx, Fault{Kind: s.What, Node: victim, Path: AllPaths})
+		said, err = t.lab.Break(ctx, Fault{Kind: s.What, Host: victim, Path: AllPaths})
 	}
 	sr.Did = said
 	if err != nil {
@@ -539,7 +539,7 @@ func (t *torture) victim(role string, st *Status) string {
 	case roleSecondary:
 		return st.Standby
 	case roleSpare:
-		for _, n := range t.lab.Nodes() {
+		for _, n := range t.lab.Hosts() {
 			if n != st.Speaker && n != st.Standby {
 				return n
 			}
@@ -587,14 +587,14 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 	f := Fault{Kind: kind, Path: AllPaths, For: time.Second}
 	switch role {
 	case rolePrimary:
-		f.Node = now.Speaker
+		f.Host = now.Speaker
 	case roleSecondary:
-		for _, n := range t.lab.Nodes() {
+		for _, n := range t.lab.Hosts() {
 			if _, err := t.lab.FindQEMU(n); n != now.Speaker && (kind != KillQEMU || err == nil) {
-				f.Node = n
+				f.Host = n
 			}
 		}
-		if f.Node == "" {
+		if f.Host == "" {
 			sr.Note = "there was no second VM yet for " + s.Also
 			return nil
 		}
@@ -613,13 +613,13 @@ func (t *torture) also(ctx context.Context, s Step, before *Status, sr *StepRepo
 }
 
 // Operate runs one of the operator's commands on the VM, at a host's daemon.
-func (l *Lab) Operate(ctx context.Context, node string, words ...string) error {
+func (l *Lab) Operate(ctx context.Context, host string, words ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, opLimit)
 	defer cancel()
-	args := append(append([]string(nil), words...), "--socket", l.Socket(node))
+	args := append(append([]string(nil), words...), "--socket", l.Socket(host))
 	out, err := exec.CommandContext(ctx, l.state.Program, args...).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("colod %s at node %s: %w: %s", strings.Join(words, " "), node, err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("colod %s at node %s: %w: %s", strings.Join(words, " "), host, err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }
@@ -687,9 +687,9 @@ func (t *torture) judge() {
 		t.say(fmt.Sprintf("the witness missed %d frames", r.Witness.Dropped))
 	}
 	r.Usage = t.usage.Summary()
-	for node, u := range r.Usage {
+	for host, u := range r.Usage {
 		for _, g := range u.Growth {
-			t.fail("colod of node %s grows: %s", node, g)
+			t.fail("colod of node %s grows: %s", host, g)
 		}
 	}
 }

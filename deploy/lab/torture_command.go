@@ -22,7 +22,7 @@ import (
 // Observe watches what leaves the lab's hosts towards the clients.
 func (l *Lab) Observe() (w *wiretap.Observer, err error) {
 	ports := map[string]string{}
-	for _, n := range l.Nodes() {
+	for _, n := range l.Hosts() {
 		ports[lanNet.port(n)] = n
 	}
 	err = inNetns(l.ns(sw), func() (err error) {
@@ -57,7 +57,7 @@ said different bytes, nothing leaked and the VM is protected at the end.`,
 				opt.Lab.Name = fmt.Sprintf("torture-%d", os.Getpid())
 			}
 			if show > 0 {
-				t := terms{nodes: max(opt.Lab.Nodes, 2), paths: max(opt.Lab.Paths, 1), only: opt.Only}
+				t := terms{hosts: max(opt.Lab.Hosts, 2), paths: max(opt.Lab.Paths, 1), only: opt.Only}
 				if opt.Lab.Witness == "etcd" {
 					t.members = opt.Lab.Members
 				}
@@ -124,9 +124,9 @@ func (r *TortureReport) Print(w io.Writer) {
 	fmt.Fprintf(w, "  bytes       %d lost, %d repeated, %d corrupt of %s; %d connections broken\n", r.Lost, r.Repeated, r.Corrupt, bytesText(r.Bytes), r.Broken)
 	fmt.Fprintf(w, "  speakers    %d conflicts in %v frames; %d bytes said again, %d of them by another host; %d turns for %d changes of roles\n",
 		r.Witness.Conflicts, r.Witness.Frames, r.Witness.Compared, r.Witness.Across, r.Witness.Turns, r.Changes)
-	for _, node := range slices.Sorted(maps.Keys(r.Usage)) {
-		u := r.Usage[node]
-		fmt.Fprintf(w, "  colod on %s  descriptors %d -> %d, threads %d -> %d, goroutines %d -> %d, %d -> %d KiB (%d processes)\n", node,
+	for _, host := range slices.Sorted(maps.Keys(r.Usage)) {
+		u := r.Usage[host]
+		fmt.Fprintf(w, "  colod on %s  descriptors %d -> %d, threads %d -> %d, goroutines %d -> %d, %d -> %d KiB (%d processes)\n", host,
 			u.FDs[0], u.FDs[1], u.Threads[0], u.Threads[1], u.Goroutines[0], u.Goroutines[1], u.MemoryKB[0], u.MemoryKB[1], u.Processes)
 	}
 	fmt.Fprintf(w, "  unprovoked  %d losses of protection\n", len(r.Unprovoked))

@@ -40,18 +40,18 @@ func NewUsageLog() *UsageLog { return &UsageLog{by: map[string][]usageSample{}} 
 
 // Sample looks at the daemons of all hosts once.
 func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
-	pair := l.Nodes()
+	pair := l.Hosts()
 	if len(pair) > 2 {
 		if st, err := l.Status(ctx); err == nil {
 			pair = []string{st.Speaker, st.Standby}
 		}
 	}
-	for _, node := range l.Nodes() {
-		pid, err := l.Daemon(node)
+	for _, host := range l.Hosts() {
+		pid, err := l.Daemon(host)
 		if err != nil {
 			continue
 		}
-		s := usageSample{pid: pid, spare: !slices.Contains(pair, node)}
+		s := usageSample{pid: pid, spare: !slices.Contains(pair, host)}
 		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		s.fds = len(fds)
 		tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
@@ -62,16 +62,16 @@ func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
 				s.memory, _ = strconv.Atoi(strings.Fields(rest)[0])
 			}
 		}
-		s.goroutines = l.goroutines(ctx, node)
-		u.by[node] = append(u.by[node], s)
+		s.goroutines = l.goroutines(ctx, host)
+		u.by[host] = append(u.by[host], s)
 	}
 }
 
 // goroutines counts the goroutines of a host's daemon, by its metrics; 0 if it does not say.
-func (l *Lab) goroutines(ctx context.Context, node string) int {
+func (l *Lab) goroutines(ctx context.Context, host string) int {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	resp, err := l.get(ctx, node, "/metrics")
+	resp, err := l.get(ctx, host, "/metrics")
 	if err != nil {
 		return 0
 	}
@@ -97,7 +97,7 @@ const (
 // Summary compares early samples with late ones, by host and for each of its processes.
 func (u *UsageLog) Summary() map[string]Usage {
 	all := map[string]Usage{}
-	for node, samples := range u.by {
+	for host, samples := range u.by {
 		by := map[int][]usageSample{}
 		for _, s := range samples {
 			by[s.pid] = append(by[s.pid], s)
@@ -123,7 +123,7 @@ func (u *UsageLog) Summary() map[string]Usage {
 		sum.Threads = grown("threads", func(s usageSample) int { return s.threads }, leakCount)
 		sum.Goroutines = grown("goroutines", func(s usageSample) int { return s.goroutines }, leakCount)
 		sum.MemoryKB = grown("memory in KiB", func(s usageSample) int { return s.memory }, leakMemory)
-		all[node] = sum
+		all[host] = sum
 	}
 	return all
 }

@@ -15,19 +15,19 @@ func (l *Lab) SlowWire(ctx context.Context, rate string) (undo func(), err error
 			_ = l.Command(context.Background(), s[0], "tc", "qdisc", "del", "dev", s[1], "root").Run() // it may be gone with the lab
 		}
 	}
-	for _, node := range []string{NodeA, NodeB} {
-		out, err := l.Command(ctx, node, "ip", "-o", "-4", "address", "show", "to", NodeAIPv4+"/24").Output()
+	for _, host := range []string{HostA, HostB} {
+		out, err := l.Command(ctx, host, "ip", "-o", "-4", "address", "show", "to", HostAIPv4+"/24").Output()
 		f := strings.Fields(string(out))
 		if err != nil || len(f) < 2 {
 			undo()
-			return nil, fmt.Errorf("make the hosts' wire slow: host %s has no device on it: %q, %v", node, out, err)
+			return nil, fmt.Errorf("make the hosts' wire slow: host %s has no device on it: %q, %v", host, out, err)
 		}
 		args := []string{"tc", "qdisc", "add", "dev", f[1], "root", "tbf", "rate", rate, "burst", "256kb", "latency", "50ms"}
-		if out, err := l.Command(ctx, node, args...).CombinedOutput(); err != nil {
+		if out, err := l.Command(ctx, host, args...).CombinedOutput(); err != nil {
 			undo()
-			return nil, fmt.Errorf("make the wire of host %s slow: %w: %s", node, err, out)
+			return nil, fmt.Errorf("make the wire of host %s slow: %w: %s", host, err, out)
 		}
-		slow = append(slow, [2]string{node, f[1]})
+		slow = append(slow, [2]string{host, f[1]})
 	}
 	return undo, nil
 }

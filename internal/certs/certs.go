@@ -30,15 +30,15 @@ import (
 // Validity of what is made when the caller names none.
 const (
 	DefaultCAValidity   = 10 * 365 * 24 * time.Hour
-	DefaultNodeValidity = 2 * 365 * 24 * time.Hour
+	DefaultHostValidity = 2 * 365 * 24 * time.Hour
 	// backdate lets a certificate be used on hosts whose clock is a little slow.
 	backdate = 5 * time.Minute
 )
 
-var nodeName = lazyre.New(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$`)
+var hostName = lazyre.New(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9])?)*$`)
 
 // ValidName reports whether a host can have this name, which is the DNS name in its certificate.
-func ValidName(name string) bool { return len(name) <= 253 && nodeName().MatchString(name) }
+func ValidName(name string) bool { return len(name) <= 253 && hostName().MatchString(name) }
 
 // Authority signs host certificates.
 type Authority struct {
@@ -85,13 +85,13 @@ func newAuthority(subject pkix.Name, start, end time.Time) (*Authority, error) {
 	return &Authority{Cert: cert, Key: key}, nil
 }
 
-// Node is the certificate and key of a host, or of a client, in PEM form.
-type Node struct {
+// Host is the certificate and key of a host, or of a client, in PEM form.
+type Host struct {
 	CertPEM, KeyPEM []byte
 }
 
 // Issue makes the certificate of the host with that name, for both directions of a connection.
-func (a *Authority) Issue(name string, validity time.Duration) (*Node, error) {
+func (a *Authority) Issue(name string, validity time.Duration) (*Host, error) {
 	if name == "" {
 		return nil, errors.New("issue certificate: the host's name is empty")
 	}
@@ -107,7 +107,7 @@ func (a *Authority) Issue(name string, validity time.Duration) (*Node, error) {
 // IssueMember makes the certificate of a server that is known by its addresses too, such as a
 // member of etcd. name must not be a host's name: if one authority signs for hosts and members, the
 // certificate would be valid for that host.
-func (a *Authority) IssueMember(name string, addrs []net.IP, validity time.Duration) (*Node, error) {
+func (a *Authority) IssueMember(name string, addrs []net.IP, validity time.Duration) (*Host, error) {
 	if name == "" || len(addrs) == 0 {
 		return nil, fmt.Errorf("issue certificate of member %q: a name and an address are needed", name)
 	}
@@ -120,7 +120,7 @@ func (a *Authority) IssueMember(name string, addrs []net.IP, validity time.Durat
 
 // IssueClient makes the certificate of a caller of the API, who is not a host. The certificate
 // holds the role as a URI. name is shown in logs.
-func (a *Authority) IssueClient(name string, role *url.URL, validity time.Duration) (*Node, error) {
+func (a *Authority) IssueClient(name string, role *url.URL, validity time.Duration) (*Host, error) {
 	if name == "" {
 		return nil, errors.New("issue certificate: the client's name is empty")
 	}
@@ -131,9 +131,9 @@ func (a *Authority) IssueClient(name string, role *url.URL, validity time.Durati
 }
 
 // issue completes and signs a certificate.
-func (a *Authority) issue(name string, validity time.Duration, tmpl *x509.Certificate) (*Node, error) {
+func (a *Authority) issue(name string, validity time.Duration, tmpl *x509.Certificate) (*Host, error) {
 	if validity <= 0 {
-		validity = DefaultNodeValidity
+		validity = DefaultHostValidity
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -160,7 +160,7 @@ func (a *Authority) issue(name string, validity time.Duration, tmpl *x509.Certif
 	if err != nil {
 		return nil, err
 	}
-	return &Node{CertPEM: encodeCert(der), KeyPEM: keyPEM}, nil
+	return &Host{CertPEM: encodeCert(der), KeyPEM: keyPEM}, nil
 }
 
 func newSerial() (*big.Int, error) {
@@ -198,7 +198,7 @@ func (a *Authority) Save(certPath, keyPath string) error {
 }
 
 // Save writes the host's files; existing files are never replaced.
-func (n *Node) Save(certPath, keyPath string) error {
+func (n *Host) Save(certPath, keyPath string) error {
 	if err := create(keyPath, n.KeyPEM, 0o600); err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func meet(t *testing.T, client, server *tls.Config) (cerr, serr error) {
 	return cerr, <-done
 }
 
-func TestNodesMeet(t *testing.T) {
+func TestHostsMeet(t *testing.T) {
 	dir := t.TempDir()
 	files(t, dir, "a", "b", "c")
 	a, b, c := load(t, dir, "a"), load(t, dir, "b"), load(t, dir, "c")
@@ -114,7 +114,7 @@ func TestLoadRefuses(t *testing.T) {
 	files(t, other, "a")
 	at := func(d, f string) string { return filepath.Join(d, f) }
 	must.OK(t, os.WriteFile(at(dir, "junk.pem"), []byte("junk"), 0o600))
-	for _, c := range []struct{ name, ca, cert, key, node, want string }{
+	for _, c := range []struct{ name, ca, cert, key, host, want string }{
 		{"no authority", at(dir, "none.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "colod cert ca makes one"},
 		{"junk authority", at(dir, "junk.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "no certificate in"},
 		{"no certificate", at(dir, "ca.pem"), at(dir, "none.pem"), at(dir, "a.key"), "a", "colod cert host makes them"},
@@ -122,7 +122,7 @@ func TestLoadRefuses(t *testing.T) {
 		{"other node", at(dir, "ca.pem"), at(dir, "b.pem"), at(dir, "b.key"), "a", `it is for "b", not for host "a"`},
 		{"other authority", at(other, "ca.pem"), at(dir, "a.pem"), at(dir, "a.key"), "a", "unknown authority"},
 	} {
-		if _, err := Load(c.ca, c.cert, c.key, c.node); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := Load(c.ca, c.cert, c.key, c.host); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %v, want one with %q", c.name, err, c.want)
 		}
 	}

@@ -17,8 +17,8 @@ func TestInterruptedRenewal(t *testing.T) {
 	a := files(t, dir, "a", "b")
 	in := func(name string) string { return filepath.Join(dir, name) }
 	kept := in("state/certificates/node")
-	open := func(node string) (*Identity, error) {
-		return LoadKept(in("ca.pem"), in("a.pem"), in("a.key"), kept, node)
+	open := func(host string) (*Identity, error) {
+		return LoadKept(in("ca.pem"), in("a.pem"), in("a.key"), kept, host)
 	}
 	first, err := open("a")
 	must.OK(t, err)

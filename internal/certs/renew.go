@@ -33,7 +33,7 @@ func (a *Authority) Renew(old *x509.Certificate) (*x509.Certificate, error) {
 		return nil, err
 	}
 	tmpl := copyNames(old)
-	tmpl.SerialNumber, tmpl.NotBefore, tmpl.NotAfter = serial, old.NotBefore, time.Now().Add(DefaultNodeValidity)
+	tmpl.SerialNumber, tmpl.NotBefore, tmpl.NotAfter = serial, old.NotBefore, time.Now().Add(DefaultHostValidity)
 	if NotYet(old) != "" { // a fast clock has issued it
 		tmpl.NotBefore = time.Now().Add(-backdate)
 		if !tmpl.NotAfter.Truncate(time.Second).After(old.NotAfter) {

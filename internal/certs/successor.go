@@ -52,12 +52,12 @@ func (a *Authority) Reissue(old *x509.Certificate, key crypto.PublicKey) (der []
 	if tmpl.SerialNumber, err = newSerial(); err != nil {
 		return nil, err
 	}
-	tmpl.NotBefore, tmpl.NotAfter = old.NotBefore, later(old.NotAfter, time.Now().Add(DefaultNodeValidity))
+	tmpl.NotBefore, tmpl.NotAfter = old.NotBefore, later(old.NotAfter, time.Now().Add(DefaultHostValidity))
 	return x509.CreateCertificate(rand.Reader, tmpl, a.Cert, key, a.Key)
 }
 
 // Rekey is Reissue for a new key.
-func (a *Authority) Rekey(old *x509.Certificate) (*Node, error) {
+func (a *Authority) Rekey(old *x509.Certificate) (*Host, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -67,13 +67,13 @@ func (a *Authority) Rekey(old *x509.Certificate) (*Node, error) {
 		return nil, err
 	}
 	keyPEM, err := encodeKey(key)
-	return &Node{CertPEM: encodeCert(der), KeyPEM: keyPEM}, err
+	return &Host{CertPEM: encodeCert(der), KeyPEM: keyPEM}, err
 }
 
 // Encode returns the content of the authority's files.
-func (a *Authority) Encode() (*Node, error) {
+func (a *Authority) Encode() (*Host, error) {
 	key, err := encodeKey(a.Key)
-	return &Node{CertPEM: encodeCert(a.Cert.Raw), KeyPEM: key}, err
+	return &Host{CertPEM: encodeCert(a.Cert.Raw), KeyPEM: key}, err
 }
 
 // IsPredecessor reports whether next replaces the authority that has this subject, in DER form.

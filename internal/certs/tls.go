@@ -17,7 +17,7 @@ import (
 // while connections are made and served: existing connections keep the certificates with which they
 // were made. Safe for use by many goroutines.
 type Identity struct {
-	Node string // the name in the certificate
+	Host string // the name in the certificate
 	*Files
 }
 
@@ -25,24 +25,24 @@ type Identity struct {
 // made for host. The certificate need not be valid now, unless it replaces another one, because
 // hosts start with a wrong clock until they have asked for the time, and an unprotected VM is
 // better than none.
-func Load(caPath, certPath, keyPath, node string) (*Identity, error) {
-	return LoadKept(caPath, certPath, keyPath, "", node)
+func Load(caPath, certPath, keyPath, host string) (*Identity, error) {
+	return LoadKept(caPath, certPath, keyPath, "", host)
 }
 
 // LoadKept is Load with a file for the last identity that could be used; see OpenKept.
-func LoadKept(caPath, certPath, keyPath, kept, node string) (*Identity, error) {
+func LoadKept(caPath, certPath, keyPath, kept, host string) (*Identity, error) {
 	var f *Files
 	f, err := open(caPath, certPath, keyPath, kept, func(m *Material) error {
 		at := time.Now()
 		if f == nil {
 			at = nearest(m.Cert.Leaf, at)
 		}
-		return verify(m.Cert.Leaf, m.Pool, node, at)
+		return verify(m.Cert.Leaf, m.Pool, host, at)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &Identity{Node: node, Files: f}, nil
+	return &Identity{Host: host, Files: f}, nil
 }
 
 // nearest is the time nearest to t at which a certificate is valid.
@@ -56,9 +56,9 @@ func nearest(c *x509.Certificate, t time.Time) time.Time {
 	return t
 }
 
-func verify(leaf *x509.Certificate, pool *x509.CertPool, node string, at time.Time) error {
-	if !slices.Contains(leaf.DNSNames, node) {
-		return fmt.Errorf("it is for %s, not for host %q; make one with colod cert host %s", termsafe.List(leaf.DNSNames), node, node)
+func verify(leaf *x509.Certificate, pool *x509.CertPool, host string, at time.Time) error {
+	if !slices.Contains(leaf.DNSNames, host) {
+		return fmt.Errorf("it is for %s, not for host %q; make one with colod cert host %s", termsafe.List(leaf.DNSNames), host, host)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {

@@ -138,10 +138,10 @@ func (k *Kind) Clear(ctx context.Context) {
 
 // AddRemote appends to own the fallbacks that the VM's other host has reported, unless own has one
 // with the same name.
-func AddRemote(own, remote []Fallback, node string) []Fallback {
+func AddRemote(own, remote []Fallback, host string) []Fallback {
 	for _, f := range remote {
 		if !slices.ContainsFunc(own, func(o Fallback) bool { return o.Name == f.Name }) {
-			f.Node = node
+			f.Node = host
 			own = append(own, f)
 		}
 	}

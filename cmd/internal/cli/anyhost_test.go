@@ -27,7 +27,7 @@ import (
 func startThreeHosts(t *testing.T, hosts ...string) *consoleSite {
 	need.Programs(t, "etcd")
 	site := platformtest.NewSite(t)
-	site.Nodes = hosts
+	site.HostNames = hosts
 	findPort := func() int {
 		_, text, _ := net.SplitHostPort(platformtest.FreeAddr(t))
 		port, _ := strconv.Atoi(text)

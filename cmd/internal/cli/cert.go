@@ -38,10 +38,10 @@ func (c *cli) certCommand() *cobra.Command {
 	ca.Flags().StringVar(&name, "name", "colod authority", "name shown in the certificate")
 	ca.Flags().IntVar(&days, "days", 3650, "validity in days")
 
-	var nodeDir, caDir string
-	var nodeDays int
+	var hostDir, caDir string
+	var hostDays int
 	var addresses []net.IP
-	node := &cobra.Command{
+	host := &cobra.Command{
 		Use:   "host NAME",
 		Short: "Make a host's certificate and key: NAME.pem and NAME.key",
 		Long: `Host makes the certificate that NAME shows to other hosts, for hosts that are set up by hand.
@@ -58,33 +58,33 @@ primary.`,
 			if !config.ValidNodeName(args[0]) {
 				return usageError(fmt.Errorf("%q is not a host name; use a DNS name such as a or host1.example.org", args[0]))
 			}
-			caDir = cmp.Or(caDir, nodeDir)
+			caDir = cmp.Or(caDir, hostDir)
 			a, err := certs.LoadAuthority(filepath.Join(caDir, "ca.pem"), filepath.Join(caDir, "ca.key"))
 			if err != nil {
 				return explainMissingAuthority(err)
 			}
-			var n *certs.Node
+			var n *certs.Host
 			if len(addresses) > 0 {
-				n, err = a.IssueMember(args[0], addresses, validity(nodeDays))
+				n, err = a.IssueMember(args[0], addresses, validity(hostDays))
 			} else {
-				n, err = a.Issue(args[0], validity(nodeDays))
+				n, err = a.Issue(args[0], validity(hostDays))
 			}
 			if err != nil {
 				return err
 			}
-			cert, key := filepath.Join(nodeDir, args[0]+".pem"), filepath.Join(nodeDir, args[0]+".key")
+			cert, key := filepath.Join(hostDir, args[0]+".pem"), filepath.Join(hostDir, args[0]+".key")
 			if err := n.Save(cert, key); err != nil {
 				return err
 			}
-			return c.made(cert, key, time.Now().Add(validity(nodeDays)))
+			return c.made(cert, key, time.Now().Add(validity(hostDays)))
 		},
 	}
-	node.Flags().StringVar(&nodeDir, "dir", ".", "directory of the new files")
-	node.Flags().StringVar(&caDir, "ca-dir", "", "directory of ca.pem and ca.key (default: --dir)")
-	node.Flags().IPSliceVar(&addresses, "address", nil, "address of a member of etcd; may be given several times")
-	node.Flags().IntVar(&nodeDays, "days", 730, "validity in days, at most the authority's")
+	host.Flags().StringVar(&hostDir, "dir", ".", "directory of the new files")
+	host.Flags().StringVar(&caDir, "ca-dir", "", "directory of ca.pem and ca.key (default: --dir)")
+	host.Flags().IPSliceVar(&addresses, "address", nil, "address of a member of etcd; may be given several times")
+	host.Flags().IntVar(&hostDays, "days", 730, "validity in days, at most the authority's")
 	return group(&cobra.Command{Use: "cert", Short: "Renew, replace and make certificates"},
-		c.certRenewCommand(), c.certReplaceCommand(), ca, node, c.certClientCommand(), c.certFollowCommand())
+		c.certRenewCommand(), c.certReplaceCommand(), ca, host, c.certClientCommand(), c.certFollowCommand())
 }
 
 // explainMissingAuthority names the existing authority first: the other hosts would not trust a new

@@ -103,7 +103,7 @@ func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	st, err := c.daemon().FetchPairStatus(ctx, change.Pair)
-	if err != nil || st.Node != change.Node {
+	if err != nil || st.Node != change.Host {
 		return
 	}
 	if p := &st.Pairs[0]; p.Speaker != "" && p.State != pair.Stopped.String() {

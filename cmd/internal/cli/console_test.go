@@ -65,21 +65,21 @@ func (s *consoleSite) start(name string) {
 	s.t.Cleanup(s.stop[name])
 }
 
-func (s *consoleSite) await(node string, cond func(api.PairStatus) bool) {
+func (s *consoleSite) await(host string, cond func(api.PairStatus) bool) {
 	s.t.Helper()
 	var st *api.NodeStatus
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		var err error
-		if st, err = api.NewClient(s.socket[node]).Status(context.Background()); err == nil && len(st.Pairs) == 1 && cond(st.Pairs[0]) {
+		if st, err = api.NewClient(s.socket[host]).Status(context.Background()); err == nil && len(st.Pairs) == 1 && cond(st.Pairs[0]) {
 			return
 		}
 	}
-	s.t.Fatalf("node %s does not come there: %+v", node, st)
+	s.t.Fatalf("node %s does not come there: %+v", host, st)
 }
 
-func (s *consoleSite) print(node, text string) {
+func (s *consoleSite) print(host, text string) {
 	s.t.Helper()
-	must.OK(s.t, s.QEMU(node).Print(text))
+	must.OK(s.t, s.QEMU(host).Print(text))
 }
 
 func terminalMode(t *testing.T, o *onTerminal) unix.Termios {

@@ -29,11 +29,11 @@ func TestBundleHasNoSecrets(t *testing.T) {
 	s := &consoleSite{Site: site, t: t, socket: map[string]string{}, stop: map[string]func(){}}
 	cfg := site.Config("a")
 	platform := platformtest.NewPlatform(cfg, site.Hosts)
-	node, err := coordinator.NewDaemon(coordinator.Options{Config: cfg, Version: "test", Platform: platform, Log: zerolog.Nop()})
+	daemon, err := coordinator.NewDaemon(coordinator.Options{Config: cfg, Version: "test", Platform: platform, Log: zerolog.Nop()})
 	must.OK(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
+	go func() { done <- daemon.Run(ctx) }()
 	t.Cleanup(func() { cancel(); must.OK(t, <-done) })
 	s.socket["a"] = cfg.API.Socket
 	s.start("b")

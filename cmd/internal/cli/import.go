@@ -62,7 +62,7 @@ changes for the VM.`,
 	f.BoolVar(&o.UEFI, "uefi", false, "the VM boots by UEFI, or with --uefi=false by BIOS (default: as its file or its disk says)")
 	f.StringVar(&o.NVRAM, "nvram", "", "file of the UEFI variables that belongs to an image")
 	f.StringVar(&o.To, "to", vmimport.ImagesDir, "directory for the copies of the disks")
-	f.StringArrayVar(&o.Nodes, "node", nil, "a host and its address, a=198.51.100.1; the first one runs the VM at first")
+	f.StringArrayVar(&o.Hosts, "node", nil, "a host and its address, a=198.51.100.1; the first one runs the VM at first")
 	f.StringVar(&o.Bridge, "bridge", "", "bridge that the VM joins; one for each of several network cards: br0,br1")
 	f.StringVar(&o.Tap, "tap", "", "name of the VM's tap device, or several as in --bridge (default: the first free one of vm0, vm1, ...)")
 	f.BoolVar(&o.Check, "check", false, "only show what would be done; copy nothing. The VM may run")

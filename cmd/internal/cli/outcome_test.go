@@ -69,15 +69,15 @@ func TestDeleteNamesTheImages(t *testing.T) {
 	}
 }
 
-// TestOutcomesOfRealNodes: the sentences hold for what daemons really answer.
-func TestOutcomesOfRealNodes(t *testing.T) {
+// TestOutcomesOfRealHosts: the sentences hold for what daemons really answer.
+func TestOutcomesOfRealHosts(t *testing.T) {
 	s := newConsoleSite(t)
-	for _, c := range []struct{ node, line, want string }{
+	for _, c := range []struct{ host, line, want string }{
 		{"a", "checkpoint g", "g runs on host a, protected by host b\n"},
 		{"a", "migrate g", "g now runs on host b, "},
 		{"b", "delete g --keep-entry --yes --config " + filepath.Join(t.TempDir(), "none"), "g is deleted. If it has disk images, they stay on hosts a and b"},
 	} {
-		if code, out, errs := runLine(t, s.socket[c.node], c.line); code != exitOK || !strings.HasPrefix(out, c.want) {
+		if code, out, errs := runLine(t, s.socket[c.host], c.line); code != exitOK || !strings.HasPrefix(out, c.want) {
 			t.Fatalf("%s: exit status %d, %q, %q; want %q", c.line, code, out, errs, c.want)
 		}
 	}

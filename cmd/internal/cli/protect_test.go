@@ -140,18 +140,18 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte("GRUB\r\n\x1b[2J\x1b[1;1H  Booting  Debian\r\n\x1b[0m\r\n"))
 		return
 	} else if r.URL.Path == "/v1/cluster" {
-		var nodes []api.ClusterNode
+		var hosts []api.ClusterNode
 		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
-			nodes = append(nodes, api.ClusterNode{Up: true, Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true})
+			hosts = append(hosts, api.ClusterNode{Up: true, Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true})
 			if s.has("flags-" + name) {
-				nodes[len(nodes)-1].GuestFlags = strings.Fields(s.read("flags-" + name))
+				hosts[len(hosts)-1].GuestFlags = strings.Fields(s.read("flags-" + name))
 			}
 			if s.has("qemu-" + name) {
-				nodes[len(nodes)-1].QEMU = s.read("qemu-" + name)
+				hosts[len(hosts)-1].QEMU = s.read("qemu-" + name)
 			}
 		}
 		pairs := []registry.Pair{{Name: "elsewhere", Record: witness.Record{Generation: 3, Primary: "b"}}}
-		answer = api.Cluster{Node: "a", Nodes: nodes, Pairs: pairs}
+		answer = api.Cluster{Node: "a", Nodes: hosts, Pairs: pairs}
 	} else {
 		st := api.NodeStatus{Node: "a"}
 		cfg, err := config.LoadToExtend(filepath.Join(s.dir, "a.yaml"))

@@ -186,11 +186,11 @@ func (c *protectionCost) addPauses(records []api.CheckpointRecord, maxPauseMS fl
 
 // protectionCost asks the hosts what the VM has cost since then; nil without a checkpoint.
 func (c *cli) protectionCost(ctx context.Context, name, since string, from time.Time) (*protectionCost, error) {
-	node, err := c.fetchStatus(ctx, []string{name})
+	status, err := c.fetchStatus(ctx, []string{name})
 	if err != nil {
 		return nil, err
 	}
-	st := &node.Pairs[0]
+	st := &status.Pairs[0]
 	records, from, err := fetchCheckpoints(ctx, c, st, since, from)
 	if err != nil {
 		return nil, client.MarkUnreachable(err)

@@ -48,7 +48,7 @@ func TestOneWayToAddHost(t *testing.T) {
 			t.Fatalf("%v: exit code %d, %s", args, code, &shown)
 		}
 	}
-	printNodes(&shown, &api.Cluster{Node: "a", Nodes: []api.ClusterNode{{Name: "a", Spare: true}}})
+	printHosts(&shown, &api.Cluster{Node: "a", Nodes: []api.ClusterNode{{Name: "a", Spare: true}}})
 	for _, other := range []string{"spare", "--add ", "setup --ssh NAME", "setup --ssh b\n"} {
 		if strings.Contains(shown.String(), other) {
 			t.Errorf("%q is shown:\n%s", other, &shown)

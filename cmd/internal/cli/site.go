@@ -74,8 +74,8 @@ func printSite(w io.Writer, s *api.Site) {
 	lines := formatHosts(s.Hosts)
 	for _, d := range s.Differences {
 		var values []string
-		for _, node := range slices.Sorted(maps.Keys(d.Values)) {
-			values = append(values, fmt.Sprintf("%q on host %s", d.Values[node], node))
+		for _, host := range slices.Sorted(maps.Keys(d.Values)) {
+			values = append(values, fmt.Sprintf("%q on host %s", d.Values[host], host))
 		}
 		lines = append(lines, fmt.Sprintf("the files differ in %s: %s; colod set gives all hosts one value", strings.TrimSpace(d.Pair+" "+d.Key), strings.Join(values, ", ")))
 	}

@@ -221,15 +221,15 @@ func (c snapshotCommands) listAllSnapshots(ctx context.Context, vms []api.Overvi
 const snapshotColumns = "TIME\tNAME\tSIZE\tMEMORY\tHOSTS"
 
 func formatSnapshotRow(s api.Snapshot) string {
-	at, nodes := s.Time.Local().Format("2006-01-02 15:04:05"), strings.Join(s.Nodes, ", ")
+	at, hosts := s.Time.Local().Format("2006-01-02 15:04:05"), strings.Join(s.Nodes, ", ")
 	if s.Foreign {
-		nodes += " (of a deleted VM with this name)"
+		hosts += " (of a deleted VM with this name)"
 	}
 	memory := "no"
 	if s.Memory {
 		memory = "yes"
 	}
-	return strings.Join([]string{at, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), memory, safe(nodes)}, "\t")
+	return strings.Join([]string{at, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), memory, safe(hosts)}, "\t")
 }
 
 func (c snapshotCommands) rollbackCommand() *cobra.Command {

@@ -31,7 +31,7 @@ func newSimHost(name, other, role string) *simHost {
 	}}
 	year := situationStart.AddDate(1, 0, 0)
 	h.sample = metrics.Snapshot{
-		Node: name, CertExpires: year, EtcdExpires: map[string]time.Time{"w:2379": year}, Peers: h.Peers,
+		Host: name, CertExpires: year, EtcdExpires: map[string]time.Time{"w:2379": year}, Peers: h.Peers,
 		Parts: []api.SupervisedPart{{Part: "arbiter", State: "ok"}}, Pairs: []metrics.Pair{{Status: h.PairStatus}},
 	}
 	h.sample.Pairs[0].Traffic.Delay = new(loghist.Hist)

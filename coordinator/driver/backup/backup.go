@@ -40,8 +40,8 @@ import (
 
 // Options are what the backups of a VM need from the VM's driver.
 type Options struct {
-	// Pair and Node are the names of the VM and of this host.
-	Pair, Node string
+	// Pair and Host are the names of the VM and of this host.
+	Pair, Host string
 	VMDir      string       // QEMU's run directory
 	Sock       string       // socket of QEMU's NBD server; "": the usual one in VMDir
 	Layout     *disk.Layout // nil: colod manages no disks of the VM
@@ -136,11 +136,11 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	case stop != 0:
 		// The VM was shut down on this host, so its images are read and no QEMU is needed.
 	case role != pair.Primary || qemu == nil:
-		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; %s", k.Node, state.Describe(why)))
+		return api.WithCode(api.CodeTemporary, fmt.Errorf("the VM does not run on host %s; %s", k.Host, state.Describe(why)))
 	case state == pair.Syncing:
 		return api.WithCode(api.CodeTemporary, errors.New("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status"))
 	}
-	b := &backup{ID: rand.Text(), Pair: k.Pair, Node: k.Node, Machine: true, began: time.Now(), qemu: qemu, stop: stop}
+	b := &backup{ID: rand.Text(), Pair: k.Pair, Node: k.Host, Machine: true, began: time.Now(), qemu: qemu, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// The snapshot of a backup that has just ended may still be in QEMU. Wait for its removal.

@@ -21,7 +21,7 @@ var errStarted = api.WithCode(api.CodeTemporary, errors.New("the VM was started 
 // this host. It returns 0 if the VM runs, may run, or ran elsewhere.
 func (k *Backups) findStop() uint64 {
 	state, _, _ := k.Where()
-	if r := k.Record(); state == pair.Stopped && r.Ended && r.Primary == k.Node && k.QEMU() == nil {
+	if r := k.Record(); state == pair.Stopped && r.Ended && r.Primary == k.Host && k.QEMU() == nil {
 		return r.Generation
 	}
 	return 0
@@ -30,13 +30,13 @@ func (k *Backups) findStop() uint64 {
 // backUpStopped is Backup for a VM that is shut down. The caller has made b the current backup.
 func (k *Backups) backUpStopped(ctx context.Context, b *backup, begun func(*api.BackupSnapshot) error) error {
 	if err := k.CheckImages(); err != nil {
-		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Node, err)
+		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Host, err)
 	}
 	server, err := serveImages(b.ctx, k.Layout)
 	if err != nil && k.findStop() != b.stop {
 		return errStarted
 	} else if err != nil {
-		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Node, err)
+		return fmt.Errorf("the VM is shut down, and its disks on host %s cannot be backed up: %w", k.Host, err)
 	}
 	defer server.stop()
 	b.offered.Store(&server.sock)

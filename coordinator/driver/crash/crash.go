@@ -42,7 +42,7 @@ var kinds = []pair.CrashKind{pair.CrashPanic, pair.CrashDump, pair.CrashHang}
 
 // Options are what Crashes needs from the VM's driver.
 type Options struct {
-	Pair, Node string
+	Pair, Host string
 	Dir        string                            // directory in which crashes are saved
 	Screen     bool                              // the VM is configured with a screen
 	Boots      func() uint64                     // counts the VM's starts, resets and overwrites
@@ -205,11 +205,11 @@ func (c *Crashes) File(id, name string) (*os.File, error) {
 	all := c.Kept()
 	i := slices.IndexFunc(all, func(k api.Crash) bool { return k.ID == id })
 	if i < 0 || name != fileConsole && name != filePicture {
-		return nil, fmt.Errorf("host %s keeps no %s of a crash %s of %s", c.Node, name, id, c.Pair)
+		return nil, fmt.Errorf("host %s keeps no %s of a crash %s of %s", c.Host, name, id, c.Pair)
 	}
 	f, err := os.Open(filepath.Join(all[i].Dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("host %s has kept no %s of this crash", c.Node, name)
+		return nil, fmt.Errorf("host %s has kept no %s of this crash", c.Host, name)
 	}
 	return f, err
 }

@@ -82,7 +82,7 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 		// That of another program's QEMU goes if the caller has waited for the answer, and either
 		// the ownership record does not name this host as the primary, or colod runs a QEMU here.
 		mayForget := l.Offered && ctx.Err() == nil
-		if mayForget && (c.Record().Primary != c.Node || c.QEMU() != nil) {
+		if mayForget && (c.Record().Primary != c.Host || c.QEMU() != nil) {
 			c.forget() // so that this host does not take the QEMU by itself later
 		}
 		return a, err
@@ -97,10 +97,10 @@ func (c *Custody) inspect(ctx context.Context, monitor string) (*machine.Running
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	next := c.Size()
-	got, want, err := c.Host.InspectQEMU(ctx, machine.WithSize(c.Pair, next), monitor)
+	got, want, err := c.Adopter.InspectQEMU(ctx, machine.WithSize(c.Pair, next), monitor)
 	if err == nil && next != machine.SizeOf(c.Pair) && (want.Memory != got.Machine.Memory || want.CPUs != got.Machine.CPUs) {
 		// The other program may have started QEMU with the size in the configuration.
-		return c.Host.InspectQEMU(ctx, c.Pair, monitor)
+		return c.Adopter.InspectQEMU(ctx, c.Pair, monitor)
 	}
 	return got, want, err
 }

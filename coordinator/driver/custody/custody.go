@@ -29,11 +29,11 @@ import (
 // Options are what a Custody needs from the driver of its VM.
 type Options struct {
 	Pair     *config.Pair
-	Node     string
+	Host     string
 	Dir      string // the VM's directory of state files
 	StateDir string // the host's state directory
 	VMDir    string // the directory of the QEMU that colod controls
-	Host     platform.Adopter
+	Adopter  platform.Adopter
 	Cards    *cards.Cards
 	Log      zerolog.Logger
 
@@ -153,7 +153,7 @@ func (c *Custody) OpenNetwork() error {
 	hasEnded := !alive && len(registered) > 0
 	// An adopted QEMU has ended that used another program's taps. Remove its network paths.
 	if hasEnded && !own(0, registered) && !own(0, released) {
-		if err := c.Host.CleanPaths(c.Pair); err != nil {
+		if err := c.Adopter.CleanPaths(c.Pair); err != nil {
 			c.Log.Warn().Err(err).Msg("cannot remove all network devices of an adopted VM that ended")
 		}
 	}

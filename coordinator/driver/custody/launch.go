@@ -65,7 +65,7 @@ func (c *Custody) Take(ctx context.Context) (platform.QEMU, error) {
 	default:
 		return nil, fmt.Errorf("another program starts this VM: colod adopt %s --monitor SOCKET adopts it, and colod start %s launches it with colod", c.Pair.Name, c.Pair.Name)
 	}
-	qemu, err := c.Host.ClaimQEMU(ctx, c.VMDir, l.Foreign)
+	qemu, err := c.Adopter.ClaimQEMU(ctx, c.VMDir, l.Foreign)
 	if err != nil {
 		return nil, err
 	}

@@ -59,7 +59,7 @@ func (o *outsider) ClaimQEMU(context.Context, string, qmp.Foreign) (platform.QEM
 func newCustody(t *testing.T, host *outsider) *Custody {
 	p := &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}
 	return New(Options{
-		Pair: p, Node: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Host: host, Log: zerolog.Nop(),
+		Pair: p, Host: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Adopter: host, Log: zerolog.Nop(),
 		QEMU:   func() *platform.Running { return nil },
 		Size:   func() machine.Size { return machine.SizeOf(p) },
 		Record: func() witness.Record { return witness.Record{Primary: "a"} },

@@ -42,7 +42,7 @@ type Network interface {
 	// Dial connects to a host over the healthiest network path. TLS is up to the caller.
 	Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error)
 	// MemoryIsShort reports whether a connected host has reported that it is short of memory.
-	MemoryIsShort(node string) bool
+	MemoryIsShort(host string) bool
 }
 
 // Streams makes and accepts the connections of a VM's sessions, which carry the VM's state, disk

@@ -60,7 +60,7 @@ func (k *Disks) Offer(ctx context.Context, t platform.Turn, s *Session) error {
 	s.Carry(disk.NewSecondaryStream(func(err error) {
 		// This event is posted before the primary can react to the error in any way, even by dying.
 		s.faulted.Store(true)
-		err = fmt.Errorf("disks of host %s: %w", k.Node, err)
+		err = fmt.Errorf("disks of host %s: %w", k.Host, err)
 		k.last.Store(&qemuFault{api.DiskFault{Disk: -1, Write: true, Text: sentence(err), At: time.Now()}, t.QEMU.ID})
 		k.Post(pair.QEMUHung{QEMU: t.QEMU.ID, Reason: sentence(err)})
 	}))
@@ -125,7 +125,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 			// The bitmaps show only what the VM wrote, and no damage. So do not rely on them if the
 			// other host has asked for a crosscheck, if its images are known to be damaged, or if
 			// it is unknown whether any are.
-			if known := k.known(); talk.terms != nil || known.Node == s.With || known.Unknown != "" {
+			if known := k.known(); talk.terms != nil || known.Host == s.With || known.Unknown != "" {
 				return false, nil
 			}
 			return k.layout.Knows(ctx, q, base)
@@ -219,7 +219,7 @@ func (k *Disks) Copy(ctx context.Context, t platform.Turn, s *Session) error {
 	if done.Partly {
 		k.copiedChanges()
 	} else if since == "" {
-		if differing := k.known().Node; differing != "" && differing != s.With {
+		if differing := k.known().Host; differing != "" && differing != s.With {
 			// The finding may be about a third host, which did not get this copy. That host
 			// may have the right images, so no later copy may simply overwrite them.
 			k.Book.Distrust()
@@ -363,7 +363,7 @@ func (k *Disks) AfterFree(t platform.Turn) {
 	k.Log.Debug().Dur("took_ms", time.Since(began)).Msg("the replication to the other host's images has ended")
 	k.Go(func() {
 		if err := k.layout.AwaitCommit(k.Ctx, q); errors.Is(err, disk.ErrCommitFailed) {
-			k.Say("on host " + k.Node + ", " + err.Error() + "; nothing is lost, and each attempt at protection repeats that")
+			k.Say("on host " + k.Host + ", " + err.Error() + "; nothing is lost, and each attempt at protection repeats that")
 			return
 		} else if err != nil {
 			return // QEMU has ended meanwhile: the next launch looks at what is left
@@ -447,7 +447,7 @@ func (k *Disks) Gave(s *Session) {
 // may differ from those here only in what was written since. Otherwise it returns "". Once the
 // images here may be damaged, the other host keeps its own, and there is nothing to compare with.
 func (k *Disks) givenBy(o *disk.Offer) string {
-	if known := k.known(); known.worse(k.Node) {
+	if known := k.known(); known.worse(k.Host) {
 		return ""
 	}
 	return o.Given

@@ -39,11 +39,11 @@ func (k *Disks) planCrosscheck(talk *talker, begin func() error) *activitylog.Cr
 
 // failCrosscheck reports to the other host that its images differ, and returns the error for the
 // operator.
-func (t *talker) failCrosscheck(node string) error {
+func (t *talker) failCrosscheck(host string) error {
 	if t.send(word{Differs: true}) == nil {
 		_, _ = t.receive(noteTimeout)
 	}
-	return fmt.Errorf("%w, so those of host %s are not overwritten", disk.ErrUnexplained, node)
+	return fmt.Errorf("%w, so those of host %s are not overwritten", disk.ErrUnexplained, host)
 }
 
 // receivePlan waits for the message in which the primary's host announces what it copies. That

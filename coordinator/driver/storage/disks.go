@@ -46,7 +46,7 @@ import (
 // Options are what the disks need from the VM's driver.
 type Options struct {
 	Pair     *config.Pair
-	Node     string // this host's name
+	Host     string // this host's name
 	StateDir string // of this host
 	VMDir    string // holds QEMU's sockets
 	Log      zerolog.Logger
@@ -205,7 +205,7 @@ func (k *Disks) Moved(m *pair.Machine, to pair.State) {
 	}
 	// The images here are not outdated if the VM has no ownership record yet, or if that record
 	// names this host as primary or secondary.
-	mayBeCurrent := !rec.Exists() || rec.Primary == k.Node || rec.Secondary == k.Node ||
+	mayBeCurrent := !rec.Exists() || rec.Primary == k.Host || rec.Secondary == k.Host ||
 		to == pair.Idle && m.HasQEMU() // the VM may still continue here
 	if mayBeCurrent {
 		return

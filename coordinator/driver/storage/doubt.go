@@ -81,8 +81,8 @@ func (k *Disks) forgetOrigin() { k.learn(func(f *findings) { f.Origin = origin{}
 // findUncheckedOrigin returns the origin, unless a copy to the given host checks it. A third host
 // inherits the origin with the disks, because that host may later overwrite the images of the host
 // that the origin names.
-func (k *Disks) findUncheckedOrigin(node string) origin {
-	if o := k.known().Origin; o.With != node {
+func (k *Disks) findUncheckedOrigin(host string) origin {
+	if o := k.known().Origin; o.With != host {
 		return o
 	}
 	return origin{}
@@ -92,9 +92,9 @@ func (k *Disks) findUncheckedOrigin(node string) origin {
 // started from. This host may then have been set back together with its notes, as by a snapshot of
 // its file system. In the next attempt the other host keeps its images. written is a time, by this
 // host's clock, at or after which the session has written one of the other host's images.
-func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error {
+func (k *Disks) checkOrigin(host string, other *disk.Trail, written int64) error {
 	own := k.known().Origin
-	if other == nil || own == (origin{}) || own.With != node {
+	if other == nil || own == (origin{}) || own.With != host {
 		return nil
 	}
 	newest := own.Round
@@ -108,7 +108,7 @@ func (k *Disks) checkOrigin(node string, other *disk.Trail, written int64) error
 		return nil
 	}
 	k.Book.Distrust()
-	return errors.Join(fmt.Errorf("host %s may have newer disks than those that the VM was started from", node), k.noteUnchecked())
+	return errors.Join(fmt.Errorf("host %s may have newer disks than those that the VM was started from", host), k.noteUnchecked())
 }
 
 // finishTimeout is for a commit of large overlays to a slow disk.

@@ -107,12 +107,12 @@ func TestImageChangedWhileOff(t *testing.T) {
 // files on purpose.
 func TestRequestedImagesAreNoWarning(t *testing.T) {
 	for name, c := range map[string]struct {
-		request func(*testing.T, *trailNode)
+		request func(*testing.T, *trailHost)
 		warns   bool
 		keeps   bool // the other host is asked to keep its image
 	}{
-		"nobody asks": {func(t *testing.T, n *trailNode) { n.replaceImage(t) }, true, true},
-		"restore": {func(t *testing.T, n *trailNode) {
+		"nobody asks": {func(t *testing.T, n *trailHost) { n.replaceImage(t) }, true, true},
+		"restore": {func(t *testing.T, n *trailHost) {
 			need.Programs(t, "qemu-img")
 			kept := disk.Saved{Format: 1, ID: "id", Name: "before"}
 			back, err := n.layout.PrepareRestore(t.Context(), "a backup", []disk.SavedDisk{{Size: 1 << 20, Bytes: 1}}, nil, kept,
@@ -124,7 +124,7 @@ func TestRequestedImagesAreNoWarning(t *testing.T) {
 			r.Released = func() error { return nil }
 			must.OK(t, r.exchange(t.Context(), back))
 		}, false, false},
-		"new VM": {func(t *testing.T, n *trailNode) {
+		"new VM": {func(t *testing.T, n *trailHost) {
 			n.replaceImage(t)
 			m := pair.New(pair.Config{Pair: "g", Self: "a"})
 			m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: witness.Record{Pair: "g", Generation: 3, Primary: "a", Ended: true, Reason: "deleted by an operator: ended"}}})
@@ -132,7 +132,7 @@ func TestRequestedImagesAreNoWarning(t *testing.T) {
 		}, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, fallbacks := newTrailNode(t), fallback.NewSet(zerolog.Nop())
+			n, fallbacks := newTrailHost(t), fallback.NewSet(zerolog.Nop())
 			var said []string
 			n.Ctx, n.Say = fallbacks.Attach(n.Ctx), func(text string) { said = append(said, text) }
 			n.Left()
@@ -148,7 +148,7 @@ func TestRequestedImagesAreNoWarning(t *testing.T) {
 	}
 }
 
-func (n *trailNode) replaceImage(t *testing.T) {
+func (n *trailHost) replaceImage(t *testing.T) {
 	must.OK(t, os.WriteFile(n.image+".new", bytes.Repeat([]byte("n"), 1<<20), 0o600))
 	must.OK(t, os.Rename(n.image+".new", n.image))
 }

@@ -25,7 +25,7 @@ func delayWrite(t *testing.T, s *Session) (answer func()) {
 // TestRecordsOutliveEarlyWrites: neither a round nor a new bitmap forgets a write that the other
 // host lacks.
 func TestRecordsOutliveEarlyWrites(t *testing.T) {
-	primary, secondary := newTrailNode(t), newTrailNode(t)
+	primary, secondary := newTrailHost(t), newTrailHost(t)
 	primary.connect(t, secondary)
 	secondary.writeOut = func(context.Context, *Session) error { return nil }
 	s := primary.session
@@ -45,7 +45,7 @@ func TestRecordsOutliveEarlyWrites(t *testing.T) {
 // TestCrosscheckAfterAPowerOff: the activity log excuses a difference only if a write was lost.
 func TestCrosscheckAfterAPowerOff(t *testing.T) {
 	for _, arrives := range []bool{true, false} {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		if answer := delayWrite(t, n.session); arrives {
 			answer()
 			must.OK(t, n.session.awaitWrites(t.Context()))

@@ -241,7 +241,7 @@ func (k *Disks) fault(m *pair.Machine, qemu *platform.Running, f disk.Fault) {
 	case hasSession && pauseText != "" && !hasCause:
 		k.Post(pair.QEMUHung{QEMU: qemu.ID, Reason: f.String()})
 	case hasSession:
-		k.Post(pair.QEMUHung{QEMU: qemu.ID, Reason: "the disks of host " + k.Node + " have failed: " + f.String()})
+		k.Post(pair.QEMUHung{QEMU: qemu.ID, Reason: "the disks of host " + k.Host + " have failed: " + f.String()})
 	}
 	if pauseText == "" {
 		return

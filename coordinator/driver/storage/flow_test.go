@@ -17,7 +17,7 @@ import (
 
 // followCopy makes the host a secondary whose copy is complete. limits gets each limit of its
 // writes per second, and fill sets the size of its overlay.
-func followCopy(t *testing.T, n *trailNode) (limits chan float64, fill func(bytes int64)) {
+func followCopy(t *testing.T, n *trailHost) (limits chan float64, fill func(bytes int64)) {
 	limits = make(chan float64, 100)
 	qemu := n.launch(t, "[]", func(cmd qmptest.Command) {
 		var args struct {
@@ -37,8 +37,8 @@ func followCopy(t *testing.T, n *trailNode) (limits chan float64, fill func(byte
 	return limits, func(bytes int64) { must.OK(t, os.Truncate(overlay, bytes)) }
 }
 
-func endCopy(t *testing.T, secondary *trailNode) {
-	primary := newTrailNode(t)
+func endCopy(t *testing.T, secondary *trailHost) {
+	primary := newTrailHost(t)
 	primary.connect(t, secondary)
 	talk, err := primary.session.talk(t.Context())
 	must.OK(t, err)
@@ -50,7 +50,7 @@ func endCopy(t *testing.T, secondary *trailNode) {
 }
 
 func TestSecondaryWaitsAtFullOverlays(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	limits, fill := followCopy(t, n)
 	endCopy(t, n)
 	for _, bytes := range []int64{70 << 20, 60 << 20, 70 << 20, 0} {
@@ -68,7 +68,7 @@ func TestSecondaryWaitsAtFullOverlays(t *testing.T) {
 
 // The takeover ends any hold, so none may come behind it.
 func TestNoHoldAfterTheCut(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	limits, fill := followCopy(t, n)
 	give, done := n.Turns, make(chan struct{})
 	n.Turns = func(within time.Duration, job func(platform.Turn)) error {
@@ -85,7 +85,7 @@ func TestNoHoldAfterTheCut(t *testing.T) {
 
 // Nothing would end the hold while colod does not run.
 func TestNoHoldOutlivesColod(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	limits, _ := followCopy(t, n)
 	if n.Close(platform.Turn{QEMU: n.QEMU()}); len(limits) != 1 || <-limits == 1 {
 		t.Error("the VM's writes stay held")

@@ -59,9 +59,9 @@ func TestInventory(t *testing.T) {
 // The images of hosts a and b differ, and host c gets the secondary.
 func TestDifferenceStaysUntilAPersonChooses(t *testing.T) {
 	for name, found := range map[string]findings{
-		"found here": {Node: "b", With: "a", How: "a block differs"}, "after a takeover": {Node: "a", With: "b", How: "a block differs"},
+		"found here": {Host: "b", With: "a", How: "a block differs"}, "after a takeover": {Host: "a", With: "b", How: "a block differs"},
 	} {
-		r := &Requests{Disks: savedNode(t, "a")}
+		r := &Requests{Disks: savedHost(t, "a")}
 		session, end := newSession("s", "c")
 		defer end()
 		r.Session = func() *Session { return session }
@@ -89,8 +89,8 @@ func TestSecondaryFollowsTheFinding(t *testing.T) {
 		"a person has chosen":   {pair.Status{State: pair.Protected, Identity: naming("")}, ""},
 		"before the copy":       {pair.Status{State: pair.Syncing}, "d"},
 	} {
-		f := findings{Node: "d"}
-		if f.follow("c", "a", c.status); f.Node != c.want {
+		f := findings{Host: "d"}
+		if f.follow("c", "a", c.status); f.Host != c.want {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}

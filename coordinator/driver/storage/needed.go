@@ -52,7 +52,7 @@ func (k *Disks) deleteUnneeded(id string) error {
 		return err
 	}
 	if first != nil {
-		k.Say(fmt.Sprintf("snapshot %s was deleted, but on host %s %v", rest.Name, k.Node, first))
+		k.Say(fmt.Sprintf("snapshot %s was deleted, but on host %s %v", rest.Name, k.Host, first))
 	}
 	return k.layout.Delete(rest)
 }

@@ -17,7 +17,7 @@ import (
 // overwritten, and an image that is one is not rolled back.
 func TestSnapshotOfAnotherVMStays(t *testing.T) {
 	need.Programs(t, "qemu-img")
-	a, b := savedNode(t, "a"), savedNode(t, "b")
+	a, b := savedHost(t, "a"), savedHost(t, "b")
 	b.StateDir, b.Say = t.TempDir(), func(string) {}
 	s := disk.Saved{Format: 1, ID: "1", Name: "golden", Disks: []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 20, Bytes: 1 << 20}}}
 	must.OK(t, a.layout.MayReceive(&s))
@@ -26,7 +26,7 @@ func TestSnapshotOfAnotherVMStays(t *testing.T) {
 	must.OK(t, f.Truncate(1<<20))
 	must.OK(t, f.Close())
 	must.OK(t, a.layout.Keep(&s))
-	_, err = askNode(t, a, b, savedRequest{Op: "put", Saved: &s})
+	_, err = askHost(t, a, b, savedRequest{Op: "put", Saved: &s})
 	must.OK(t, err)
 	image, overlay := b.layout.Disks[0].Path, filepath.Join(b.StateDir, "web.qcow2")
 	golden := image + ".snapshots/golden.raw"
@@ -42,7 +42,7 @@ func TestSnapshotOfAnotherVMStays(t *testing.T) {
 	if err := b.refuseNeeded(s); err == nil || !strings.Contains(err.Error(), "VM web") {
 		t.Errorf("a deletion on this host: %v", err)
 	}
-	_, err = askNode(t, a, b, savedRequest{Op: "delete", Saved: &s})
+	_, err = askHost(t, a, b, savedRequest{Op: "delete", Saved: &s})
 	must.OK(t, err)
 	if _, err := b.layout.Find("golden"); err == nil {
 		t.Error("the snapshot is still listed")
@@ -51,7 +51,7 @@ func TestSnapshotOfAnotherVMStays(t *testing.T) {
 		t.Errorf("a deletion by the other host: %v", err)
 	}
 	s.ID = "2"
-	if _, err := askNode(t, a, b, savedRequest{Op: "put", Saved: &s}); err == nil || !strings.Contains(err.Error(), "VM web") {
+	if _, err := askHost(t, a, b, savedRequest{Op: "put", Saved: &s}); err == nil || !strings.Contains(err.Error(), "VM web") {
 		t.Errorf("a new snapshot of that name: %v", err)
 	}
 	must.OK(t, b.refuseReplacing())

@@ -46,7 +46,7 @@ func newTestPair() *testPair {
 
 func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Options {
 	return Options{
-		Pair: cfg, Node: "a", StateDir: stateDir, VMDir: t.TempDir(), Log: zerolog.New(zerolog.NewTestWriter(t)),
+		Pair: cfg, Host: "a", StateDir: stateDir, VMDir: t.TempDir(), Log: zerolog.New(zerolog.NewTestWriter(t)),
 		Ctx: t.Context(), Go: func(fn func()) { fn() }, Save: func(fn func()) { fn() },
 		QEMU: func() *platform.Running { return p.qemu }, Turns: p.turns, Session: func() *Session { return p.session },
 		Post: func(ev pair.Event) {

@@ -24,7 +24,7 @@ import (
 // of the disks.
 //
 // The pair machine (package pair) decides what this host does with the VM. OpAlone asks it to end
-// the secondary, and OpProtect to make a new one. r.known() has the findings: Node is the host
+// the secondary, and OpProtect to make a new one. r.known() has the findings: Host is the host
 // whose images are damaged, and Unknown is set if that cannot be told (verify.go). Images are
 // "unchecked" if they may have changed while the VM was off (doubt.go). A host "keeps" its images
 // by renaming them before it receives a copy (package images).
@@ -104,7 +104,7 @@ func (r *Requests) Resize(ctx context.Context) ([]api.DiskResized, error) {
 	qemu := r.QEMU()
 	switch {
 	case role != pair.Primary || qemu == nil:
-		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
+		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Host, state.Describe(why))
 	case slices.Equal(r.layout.Sizes(), r.layout.Configured()):
 		return []api.DiskResized{}, nil
 	case state == pair.Syncing:
@@ -139,7 +139,7 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	blocked := r.blocked.Load()
 	// Images that differ may be the only good ones, so the refusal of an automatic protection is
 	// not enough for them.
-	needsWarning := blocked != nil && r.known().Node == *blocked && !r.hasRepairFailed.Load()
+	needsWarning := blocked != nil && r.known().Host == *blocked && !r.hasRepairFailed.Load()
 	if state == pair.Protected || state == pair.Checkpointing || needsWarning {
 		blocked = nil
 	}
@@ -151,19 +151,19 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	defer r.overwrite.Store(nil)
 	switch {
 	case role != pair.Primary:
-		return fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
-	case r.known().Node == r.Node && blocked == nil:
+		return fmt.Errorf("the VM does not run on host %s; %s", r.Host, state.Describe(why))
+	case r.known().Host == r.Host && blocked == nil:
 		return errors.New("the VM already runs on the disks that differed, and the other host keeps its own: see colod disk list " + r.Pair.Name)
 	// No damage is known, but the VM was started from images that may have changed. The operator
 	// vouches for them.
-	case r.known().Node == "" && r.layout.Unchecked():
+	case r.known().Host == "" && r.layout.Unchecked():
 		if err := r.layout.NoteChecked(); err != nil {
 			return err
 		}
 		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case blocked != nil: // the permission to overwrite was all that the other host lacked
 		return r.askWithRetries(ctx, pair.OpProtect, always)
-	case r.known().Node == "" && r.known().Unknown == "":
+	case r.known().Host == "" && r.known().Unknown == "":
 		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
 	}
 	if (state == pair.Protected || state == pair.Checkpointing) && r.chooseOverThirdHost() {
@@ -200,13 +200,13 @@ func (r *Requests) chooseOverThirdHost() bool {
 
 // NoteAnswer takes a host's answer to a request for a secondary; refusal is "" if the host has
 // agreed. NoteAnswer gets only the text of a refusal, so prefer NoteRefusal for refusals.
-func (r *Requests) NoteAnswer(node, refusal string) {
+func (r *Requests) NoteAnswer(host, refusal string) {
 	if refusal == "" {
 		r.blocked.Store(nil)
 		r.hasRepairFailed.Store(false)
 		return
 	}
-	r.NoteRefusal(node, pair.Refused{Reason: refusal})
+	r.NoteRefusal(host, pair.Refused{Reason: refusal})
 }
 
 // NoteRefusal remembers a host that runs no secondary because one of its images is in the way.
@@ -222,9 +222,9 @@ func (r *Requests) NoteRefusal(host string, refusal pair.Refused) {
 
 // MayOverwrite reports whether an operator allows a host's images to be overwritten if they cannot
 // be kept.
-func (r *Requests) MayOverwrite(node string) bool {
+func (r *Requests) MayOverwrite(host string) bool {
 	named := r.overwrite.Load()
-	return named != nil && *named == node
+	return named != nil && *named == host
 }
 
 // readyWait is how long a host whose secondary was ended may take until it can run a secondary
@@ -251,13 +251,13 @@ func (r *Requests) askWithRetries(ctx context.Context, op pair.Op, again func() 
 //   - doubtful says that the images there are to be kept at least until the copy is whole
 //     (images.Copy.Hold). It is also set after a start from disks that an operator has chosen. A
 //     rollback asks for it until that host cannot keep the images.
-func (k *Disks) Keeps(node string) (former, doubtful bool) {
+func (k *Disks) Keeps(host string) (former, doubtful bool) {
 	if !k.Replicates() {
 		return false, false
 	}
 	// A comparison cannot tell which images are the damaged ones, and an operator who asks for a
 	// repair may not know either. So the other host's are kept, whichever host the finding names.
 	known := k.known()
-	former = known.worse(k.Node) || known.Node == node || k.layout.Unchecked()
+	former = known.worse(k.Host) || known.Host == host || k.layout.Unchecked()
 	return former, former || k.layout.Doubtful() || k.keepOther.Load()
 }

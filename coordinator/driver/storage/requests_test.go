@@ -26,10 +26,10 @@ func TestRepairKeepsWhatItReplaces(t *testing.T) {
 		repairs  int    // how many the operator needs
 		refused  bool   // host b has refused an automatic protection before the first repair
 	}{
-		"room":                {findings{Node: "b"}, nil, []bool{false}, 1, false},
-		"busy":                {findings{Node: "b"}, []pair.Refused{busy}, []bool{false, false}, 1, false},
-		"no room":             {findings{Node: "b"}, []pair.Refused{busy, full}, []bool{false, false, true}, 2, false},
-		"no room, as known":   {findings{Node: "b"}, []pair.Refused{full}, []bool{false, true}, 2, true},
+		"room":                {findings{Host: "b"}, nil, []bool{false}, 1, false},
+		"busy":                {findings{Host: "b"}, []pair.Refused{busy}, []bool{false, false}, 1, false},
+		"no room":             {findings{Host: "b"}, []pair.Refused{busy, full}, []bool{false, false, true}, 2, false},
+		"no room, as known":   {findings{Host: "b"}, []pair.Refused{full}, []bool{false, true}, 2, true},
 		"unreadable findings": {findings{Unknown: "cut off"}, nil, []bool{false}, 1, false},
 	} {
 		l := &disk.Layout{Dir: t.TempDir(), Disks: []disk.Disk{{Path: "/i/a", Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 30}}}
@@ -72,7 +72,7 @@ func TestRepairKeepsWhatItReplaces(t *testing.T) {
 
 // A host that has heard of a difference keeps its images, although the source does not ask for it.
 func TestDifferingImagesAreKeptUnasked(t *testing.T) {
-	b := savedNode(t, "b")
+	b := savedHost(t, "b")
 	b.Opened()
 	b.Left()
 	b.learn(func(f *findings) { f.damaged("b", "a block differs") })

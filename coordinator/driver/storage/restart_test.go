@@ -14,7 +14,7 @@ import (
 // copied.
 func TestNoShutdownForARollbackWithoutTheWitness(t *testing.T) {
 	away := errors.New("the witness does not answer")
-	r := &Requests{Disks: savedNode(t, "a")}
+	r := &Requests{Disks: savedHost(t, "a")}
 	r.StateDir = t.TempDir()
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
 	r.Witness = func(context.Context) error { return away }

@@ -150,7 +150,7 @@ func (r *Requests) replaceDisks(ctx context.Context, tell func(api.SnapshotProgr
 
 // checkStart returns why a VM that is ended now could not be started again.
 func (r *Requests) checkStart(ctx context.Context) error {
-	if err := statedir.CheckUndrained(r.StateDir, r.Node); err != nil {
+	if err := statedir.CheckUndrained(r.StateDir, r.Host); err != nil {
 		return err
 	}
 	// Missing files count only while the VM runs, because a VM that is off loses nothing.
@@ -228,7 +228,7 @@ func (r *Requests) setBack(ctx context.Context, back *disk.Rollback, tell func(a
 func (r *Requests) checkMayEnd(m *pair.Machine, lost bool) error {
 	at := m.Record().Primary
 	switch state := m.State(); {
-	case at != r.Node:
+	case at != r.Host:
 		return fmt.Errorf("it moved to host %s meanwhile: try again there", at)
 	case m.Deleted():
 		return errors.New("it was deleted meanwhile")
@@ -269,7 +269,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		// Nothing is decided before the ownership record is read, or during a start. Otherwise the
 		// wait ends if the wish is no longer this rollback's, the VM has not shut down in time, or
 		// it has moved to another host.
-		isOver = progress.Phase != restart.Unknown && !progress.Starting && (progress.Why != why || progress.Phase == restart.Late || r.Record().Primary != r.Node)
+		isOver = progress.Phase != restart.Unknown && !progress.Starting && (progress.Why != why || progress.Phase == restart.Late || r.Record().Primary != r.Host)
 		s.mu.Lock()
 		// The VM has not got the rollback's images, and does not start with the present ones. A
 		// person has to act.
@@ -292,7 +292,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 	switch s.back = nil; {
 	case s.err != nil:
 		err = s.err
-	case rec.Primary != r.Node:
+	case rec.Primary != r.Host:
 		err = keepsDisks(fmt.Errorf("it moved to host %s meanwhile: try again there", rec.Primary))
 	case back.Stage == disk.RollbackReady && progress.Phase == restart.Late:
 		err = keepsDisks(fmt.Errorf("it has not shut down within %s, and keeps running. Wait for it, or power it off with colod shutdown %s --now. Then repeat the command",
@@ -300,7 +300,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 	case back.Stage == disk.RollbackReady:
 		err = keepsDisks(errors.New("it was shut down on purpose or started meanwhile: see colod status"))
 	case rec.Ended:
-		err = fmt.Errorf("the VM has the disks of %s on host %s, but was shut down on purpose meanwhile", back.Origin(), r.Node)
+		err = fmt.Errorf("the VM has the disks of %s on host %s, but was shut down on purpose meanwhile", back.Origin(), r.Host)
 	case progress.Failure != "":
 		err = errors.New("start the VM: " + progress.Failure)
 	}
@@ -312,7 +312,7 @@ func (r *Requests) exchange(ctx context.Context, back *disk.Rollback) (err error
 	stopped := r.Turns(0, func(t platform.Turn) {
 		rec := r.Record()
 		// The VM must be this host's, have no QEMU, and be shut down or waiting for lost images.
-		if state, _, why := r.Where(); t.QEMU != nil || rec.Primary != r.Node || state != pair.Stopped && !r.waitsForImages(state) {
+		if state, _, why := r.Where(); t.QEMU != nil || rec.Primary != r.Host || state != pair.Stopped && !r.waitsForImages(state) {
 			err = fmt.Errorf("the VM keeps its disks: somebody has started it meanwhile; %s", state.Describe(why))
 			return
 		}
@@ -395,7 +395,7 @@ func (r *Requests) resumeRollback() {
 		rec := r.Record()
 		// A rollback's file without Wished has no stored wish beside it. A wish is made for it if
 		// the VM is still this host's, and is either off, or was running with its old images.
-		needsWish := lacksWish && rec.Primary == r.Node && (rec.Ended || r.ranOn && !isDone)
+		needsWish := lacksWish && rec.Primary == r.Host && (rec.Ended || r.ranOn && !isDone)
 		if needsWish {
 			report(r.StoreWish(r.Ctx, r.wishFor(back), func(*pair.Machine) error { return nil }))
 		}

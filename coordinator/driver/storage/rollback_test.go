@@ -15,13 +15,13 @@ import (
 
 // TestAnnouncedRestartIsAccepted: the announcement names no snapshot, and is no error all the same.
 func TestAnnouncedRestartIsAccepted(t *testing.T) {
-	_, err := askNode(t, savedNode(t, "a"), savedNode(t, "b"), savedRequest{Op: "restart"})
+	_, err := askHost(t, savedHost(t, "a"), savedHost(t, "b"), savedRequest{Op: "restart"})
 	must.OK(t, err)
 }
 
 // TestNoRollbackOnADrainedHost: the host would not start the VM again.
 func TestNoRollbackOnADrainedHost(t *testing.T) {
-	r := &Requests{Disks: &Disks{Node: "a", StateDir: t.TempDir()}}
+	r := &Requests{Disks: &Disks{Host: "a", StateDir: t.TempDir()}}
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
 	must.OK(t, statedir.WriteDrain(r.StateDir, hostapi.DrainState{Drained: true}))
 	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: host a is drained") {

@@ -260,7 +260,7 @@ func (k *Disks) answerSaved(ctx context.Context, conn net.Conn, s *Session) erro
 	answer := func(all []disk.Saved, err error) error {
 		a := savedAnswer{All: all, Former: req.Op == "list" && k.Book.AwaitsSnapshot()}
 		if err != nil {
-			a.Error = "host " + k.Node + ": " + termsafe.Foreign(sentence(err))
+			a.Error = "host " + k.Host + ": " + termsafe.Foreign(sentence(err))
 		}
 		return errors.Join(err, json.NewEncoder(conn).Encode(a))
 	}

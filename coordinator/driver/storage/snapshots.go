@@ -51,8 +51,8 @@ func (r *Requests) checkSnapshotsHere() error {
 	if !r.Replicates() {
 		return errors.New("colod manages no disks of this VM: only the disks that its configuration lists under disks have snapshots")
 	}
-	if at := r.Record().Primary; at != r.Node {
-		return fmt.Errorf("the VM does not run on host %s, but on %s", r.Node, cmp.Or(at, "the primary's host"))
+	if at := r.Record().Primary; at != r.Host {
+		return fmt.Errorf("the VM does not run on host %s, but on %s", r.Host, cmp.Or(at, "the primary's host"))
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func (k *Disks) describe(s *disk.Saved) api.Snapshot {
 	a.Foreign = k.isForeign(s)
 	files, err := k.layout.SavedFiles(s)
 	if err == nil {
-		a.Nodes = append([]string{k.Node}, a.Nodes...)
+		a.Nodes = append([]string{k.Host}, a.Nodes...)
 	}
 	for _, part := range s.Parts() {
 		a.Bytes += part.Bytes

@@ -22,8 +22,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// savedNode is a host with the image of a VM, and nothing else.
-func savedNode(t *testing.T, name string) *Disks {
+// savedHost is a host with the image of a VM, and nothing else.
+func savedHost(t *testing.T, name string) *Disks {
 	t.Helper()
 	dir := t.TempDir()
 	image := filepath.Join(dir, "image")
@@ -33,18 +33,18 @@ func savedNode(t *testing.T, name string) *Disks {
 	k := newTestPair().disks(t, &disk.Layout{
 		Dir: filepath.Join(dir, "state"), Disks: []disk.Disk{{Path: image, Format: disk.Raw, Size: 1 << 20, Kind: disk.Replicated}},
 	})
-	k.Node, k.Book.Host = name, name
+	k.Host, k.Book.Host = name, name
 	return k
 }
 
-func askNode(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, error) {
+func askHost(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, error) {
 	t.Helper()
 	here, there := net.Pipe()
-	other, end := newSession("s", from.Node)
+	other, end := newSession("s", from.Host)
 	defer end()
 	done := make(chan struct{})
 	go func() { defer close(done); _ = to.answerSaved(t.Context(), there, other) }()
-	answer, err := from.talkSaved(here, to.Node, req, func(api.SnapshotProgress) {})
+	answer, err := from.talkSaved(here, to.Host, req, func(api.SnapshotProgress) {})
 	here.Close()
 	<-done
 	return answer, err
@@ -53,19 +53,19 @@ func askNode(t *testing.T, from, to *Disks, req savedRequest) (*savedAnswer, err
 // TestReplacedDisksStay: after a rollback, the other host keeps the replaced disks until it has the
 // snapshot that they have become.
 func TestReplacedDisksStay(t *testing.T) {
-	a := savedNode(t, "a")
+	a := savedHost(t, "a")
 	b, image := receiveRollback(t)
-	if list, err := askNode(t, a, b, savedRequest{Op: "list"}); err != nil || !list.Former {
+	if list, err := askHost(t, a, b, savedRequest{Op: "list"}); err != nil || !list.Former {
 		t.Errorf("%+v, %v", list, err)
 	}
 	huge := disk.Saved{Format: 1, ID: "1", Name: "huge", Disks: []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 60, Bytes: 1 << 60}}}
-	if _, err := askNode(t, a, b, savedRequest{Op: "put", Saved: &huge}); err == nil {
+	if _, err := askHost(t, a, b, savedRequest{Op: "put", Saved: &huge}); err == nil {
 		t.Error("a snapshot without room is accepted")
 	}
 	if _, err := os.Stat(image + ".former"); err != nil {
 		t.Errorf("before the snapshot has arrived: %v", err)
 	}
-	if _, err := askNode(t, a, b, savedRequest{Op: "same"}); err != nil {
+	if _, err := askHost(t, a, b, savedRequest{Op: "same"}); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(image + ".former"); !errors.Is(err, fs.ErrNotExist) || b.Book.ListKept() != nil {
@@ -85,7 +85,7 @@ func TestTakeoverKeepsReplacedDisks(t *testing.T) {
 
 // receiveRollback returns a host that has got the disks of a rollback, and no snapshot yet.
 func receiveRollback(t *testing.T) (b *Disks, image string) {
-	b = savedNode(t, "b")
+	b = savedHost(t, "b")
 	image = b.layout.Disks[0].Path
 	b.Opened()
 	b.Left()
@@ -114,7 +114,7 @@ func receiveRollback(t *testing.T) (b *Disks, image string) {
 // TestSnapshotsTravel: the primary's host gives the other one a snapshot, gets one from it, and has
 // it delete one. What cannot be taken is refused with the reason, and leaves nothing.
 func TestSnapshotsTravel(t *testing.T) {
-	a, b := savedNode(t, "a"), savedNode(t, "b")
+	a, b := savedHost(t, "a"), savedHost(t, "b")
 	s := disk.Saved{Format: 1, ID: "1", Name: "old", Time: time.Now()}
 	s.Disks = []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 20, Bytes: 1 << 20}}
 	if err := a.layout.MayReceive(&s); err != nil {
@@ -131,13 +131,13 @@ func TestSnapshotsTravel(t *testing.T) {
 	if err := a.layout.Keep(&s); err != nil {
 		t.Fatal(err)
 	}
-	ask := func(from, to *Disks, req savedRequest) (*savedAnswer, error) { return askNode(t, from, to, req) }
+	ask := func(from, to *Disks, req savedRequest) (*savedAnswer, error) { return askHost(t, from, to, req) }
 	has := func(k *Disks, want bool) {
 		t.Helper()
 		found, err := k.layout.Find("old")
 		if !want {
 			if err == nil {
-				t.Errorf("node %s has the snapshot", k.Node)
+				t.Errorf("node %s has the snapshot", k.Host)
 			}
 			return
 		}
@@ -149,7 +149,7 @@ func TestSnapshotsTravel(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(files[0]); err != nil || len(got) != 1<<20 || !bytes.HasSuffix(got, []byte("\x00content")) {
-			t.Errorf("node %s has other content: %d bytes, %v", k.Node, len(got), err)
+			t.Errorf("node %s has other content: %d bytes, %v", k.Host, len(got), err)
 		}
 	}
 	if _, err := ask(a, b, savedRequest{Op: "put", Saved: &s}); err != nil {
@@ -184,7 +184,7 @@ func TestSnapshotsTravel(t *testing.T) {
 // Host b was replaced or was away, and the hosts have not compared their snapshots since. colod
 // host remove relies on this list.
 func TestListAsksANewSecondary(t *testing.T) {
-	a, b := savedNode(t, "a"), savedNode(t, "b")
+	a, b := savedHost(t, "a"), savedHost(t, "b")
 	keep := func(k *Disks, number int64, name, other string) {
 		s := disk.Saved{Format: 1, ID: fmt.Sprint(number), Name: name, Time: time.Unix(number, 0), Nodes: []string{other}}
 		s.Disks = []disk.SavedDisk{{Format: disk.Raw, Size: 1 << 20, Bytes: 1 << 20}}

@@ -104,7 +104,7 @@ func (k *Disks) CheckStall(s *Session, blocked time.Duration) (reason string) {
 	if !isHung {
 		return ""
 	}
-	return fmt.Sprintf("the disk of host %s has not completed a request for %s, and the disks of host %s respond", k.Node, blocked.Round(time.Second), s.With)
+	return fmt.Sprintf("the disk of host %s has not completed a request for %s, and the disks of host %s respond", k.Host, blocked.Round(time.Second), s.With)
 }
 
 // IsStallShared reports whether the primary's QEMU is blocked, and the other host's disks do not

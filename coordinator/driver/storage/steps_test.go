@@ -42,14 +42,14 @@ func (qemu fakeQEMU) Monitor() *qmp.Monitor { return qemu.monitor }
 
 // launch gives the host a QEMU with these block nodes. seen is called before each command is
 // answered.
-func (n *trailNode) launch(t *testing.T, nodes string, seen func(qmptest.Command)) *platform.Running {
+func (n *trailHost) launch(t *testing.T, hosts string, seen func(qmptest.Command)) *platform.Running {
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
 		seen(cmd)
 		switch cmd.Name {
 		case "query-block-exports":
 			c.Return(cmd, `[{"id": "another"}]`) // so the NBD server counts as running
 		case "query-named-block-nodes":
-			c.Return(cmd, nodes)
+			c.Return(cmd, hosts)
 		case "human-monitor-command":
 			c.Return(cmd, `""`)
 		case "query-block":
@@ -67,7 +67,7 @@ func (n *trailNode) launch(t *testing.T, nodes string, seen func(qmptest.Command
 	return qemu
 }
 
-func (n *trailNode) connect(t *testing.T, secondary *trailNode) {
+func (n *trailHost) connect(t *testing.T, secondary *trailHost) {
 	var served sync.WaitGroup
 	t.Cleanup(served.Wait)
 	n.session.Dial = func(context.Context) (net.Conn, error) {
@@ -78,7 +78,7 @@ func (n *trailNode) connect(t *testing.T, secondary *trailNode) {
 }
 
 // savedRound returns the round in the trail's file, or 0 if there is none.
-func (n *trailNode) savedRound() uint64 {
+func (n *trailHost) savedRound() uint64 {
 	var saved trail
 	_ = statefile.Read(n.trailPath(), trailKind, &saved)
 	return saved.Round
@@ -86,7 +86,7 @@ func (n *trailNode) savedRound() uint64 {
 
 func TestSecondaryFlushesBeforeItNotesARound(t *testing.T) {
 	for _, failure := range []error{nil, syscall.EIO} {
-		primary, secondary := newTrailNode(t), newTrailNode(t)
+		primary, secondary := newTrailHost(t), newTrailHost(t)
 		primary.connect(t, secondary)
 		var atFlush atomic.Uint64
 		secondary.writeOut = func(context.Context, *Session) error { atFlush.Store(secondary.savedRound()); return failure }
@@ -101,7 +101,7 @@ func TestSecondaryFlushesBeforeItNotesARound(t *testing.T) {
 func TestRoundEndsAfterAllSteps(t *testing.T) {
 	need.Programs(t, "qemu-nbd")
 	for _, failing := range []string{"nothing", "own flush", "other flush", "a write"} {
-		primary, secondary := newTrailNode(t), newTrailNode(t)
+		primary, secondary := newTrailHost(t), newTrailHost(t)
 		primary.connect(t, secondary)
 		var flushed, dropped atomic.Pointer[time.Time]
 		qemu := primary.launch(t, "[]", func(cmd qmptest.Command) {
@@ -134,7 +134,7 @@ func TestRoundEndsAfterAllSteps(t *testing.T) {
 
 func TestTrailIsSynced(t *testing.T) {
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		isRound := func(round uint64) func() bool { return func() bool { return n.savedRound() == round } }
 		w.Require(t, n.image, isRound(1), func() error { return n.saveRound(n.session, 2, true, n.images()) })
 		w.Require(t, n.layout.Dir, isRound(3), func() error { return n.saveRound(n.session, 3, true, n.images()) })
@@ -144,17 +144,17 @@ func TestTrailIsSynced(t *testing.T) {
 
 func TestTrailGoesBeforeOtherWrites(t *testing.T) {
 	// Each returns when the first write may come, and calls check then or earlier.
-	for name, begin := range map[string]func(n *trailNode, check func()){
-		"alone": func(n *trailNode, check func()) {
+	for name, begin := range map[string]func(n *trailHost, check func()){
+		"alone": func(n *trailHost, check func()) {
 			must.OK(t, n.leaveReplication(platform.Turn{QEMU: n.launch(t, "[]", func(qmptest.Command) { check() })}))
 		},
-		"a takeover":         func(n *trailNode, _ func()) { n.recordTakeover(t.Context(), emptyQEMU{}, n.session) },
-		"a VM without a log": func(n *trailNode, _ func()) { n.followTrail(t.Context(), emptyQEMU{}) },
-		"a boot": func(n *trailNode, _ func()) {
+		"a takeover":         func(n *trailHost, _ func()) { n.recordTakeover(t.Context(), emptyQEMU{}, n.session) },
+		"a VM without a log": func(n *trailHost, _ func()) { n.followTrail(t.Context(), emptyQEMU{}) },
+		"a boot": func(n *trailHost, _ func()) {
 			n.Left()
 			must.OK(t, n.BeforeLaunch(platform.Turn{}, false, false, false))
 		},
-		"a copy": func(n *trailNode, check func()) {
+		"a copy": func(n *trailHost, check func()) {
 			_ = talkWith(t, n.Disks, "t", func(d *talker) {
 				must.OK(t, d.listen())
 				_, err := d.begin(func(string) (bool, error) { return false, nil })
@@ -163,7 +163,7 @@ func TestTrailGoesBeforeOtherWrites(t *testing.T) {
 			})
 		},
 	} {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		n.writeOut = func(context.Context, *Session) error { return nil }
 		check := func() {
 			if n.savedRound() != 0 {
@@ -177,7 +177,7 @@ func TestTrailGoesBeforeOtherWrites(t *testing.T) {
 
 func TestForcedStartTrustsNoTrail(t *testing.T) {
 	for _, forced := range []bool{false, true} {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		n.Left()
 		if must.OK(t, n.BeforeLaunch(platform.Turn{}, false, false, forced)); (n.bootTrail.Load() == nil) != forced {
 			t.Errorf("forced %v: the VM starts with the trail %+v", forced, n.bootTrail.Load())
@@ -186,7 +186,7 @@ func TestForcedStartTrustsNoTrail(t *testing.T) {
 }
 
 func TestTrailOfOtherSizeIsNotOffered(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	if n.offerTrail() == nil {
 		t.Fatal("there is no trail")
 	}
@@ -198,7 +198,7 @@ func TestTrailOfOtherSizeIsNotOffered(t *testing.T) {
 // A device has no times, so its trail holds only from the end of a QEMU to the next secondary.
 // After a boot, a crosscheck checks it.
 func TestTrailOfADevice(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	n.layout.Disks[0].Path = os.DevNull
 	for _, c := range []struct{ incoming, ended, restarted, holds bool }{
 		{true, true, false, true}, {false, true, false, true}, {true, false, false, false}, {true, true, true, false},
@@ -221,8 +221,8 @@ func (formerPrimary) Run(_ context.Context, _ string, _, result any) error {
 }
 
 func TestKnownDamageHasAllCompared(t *testing.T) {
-	for _, known := range []findings{{}, {Node: "b"}, {Unknown: "why"}} {
-		n := newTrailNode(t)
+	for _, known := range []findings{{}, {Host: "b"}, {Unknown: "why"}} {
+		n := newTrailHost(t)
 		n.findings.Store(&known)
 		changes := n.findChanges(t.Context(), formerPrimary{}, &talker{trail: &disk.Trail{Session: "s", Round: 1}})
 		if (changes != nil) != (known == findings{}) {
@@ -232,7 +232,7 @@ func TestKnownDamageHasAllCompared(t *testing.T) {
 }
 
 func TestLeaseFollowsTheWrites(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = 1; return true }))
 	synctest.Test(t, func(t *testing.T) { // its clock runs when all wait
 		n.Ctx = t.Context()
@@ -247,7 +247,7 @@ func TestLeaseFollowsTheWrites(t *testing.T) {
 // The power may fail just after the first write that follows a rest. And only what is in the file
 // counts then.
 func TestLeaseLeadsAfterARest(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Unix(0, n.lastChange())))
 		n.Ctx = t.Context()
@@ -266,7 +266,7 @@ func TestLeaseLeadsAfterARest(t *testing.T) {
 
 // A new file at each renewal would cost an idle VM two commits of the journal every 2 s.
 func TestLeaseIsRenewedInPlace(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	// several sectors
 	must.OK(t, n.changeTrail(func(t *trail) bool { t.Files = slices.Repeat(t.Files, 16); return true }))
 	synctest.Test(t, func(t *testing.T) {
@@ -291,7 +291,7 @@ func TestLeaseIsRenewedInPlace(t *testing.T) {
 // A host that was set back is known by this note of the other one, also if the image's ctime is
 // lost.
 func TestWriteWithinTheLeaseIsNoted(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Unix(0, n.lastChange())))
 		must.OK(t, n.changeTrail(func(t *trail) bool { t.Lead = new(int64); t.Renew(0); return true }))
@@ -307,7 +307,7 @@ func TestWriteWithinTheLeaseIsNoted(t *testing.T) {
 
 // A VM whose QEMU colod has not seen end may have been started by hand meanwhile.
 func TestLeaseAloneStartsNoTrustedVM(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	tr := *n.trail.Load()
 	tr.Until = math.MaxInt64
 	if n.doubtTrail(&tr, true) != nil || n.doubtTrail(&tr, false) == nil {
@@ -317,7 +317,7 @@ func TestLeaseAloneStartsNoTrustedVM(t *testing.T) {
 
 // Clients get answers as soon as BeforeFree returns.
 func TestTakeoverRecordsAndSyncs(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	must.OK(t, n.saveRound(n.session, 2, false, n.images()))
 	for _, name := range []string{"disk0-hidden.qcow2", "disk0-active.qcow2"} {
 		must.OK(t, os.WriteFile(filepath.Join(n.layout.Dir, name), nil, 0o600))
@@ -337,7 +337,7 @@ func TestTakeoverRecordsAndSyncs(t *testing.T) {
 // The ledger's note is what syncs the removal of the trail.
 func TestTakeoverWithoutItsNoteVoidsTheLease(t *testing.T) {
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		until := time.Now().Add(images.LeasePoll).UnixNano()
 		must.OK(t, n.changeTrail(func(t *trail) bool { t.Until = until; return true }))
 		qemu := n.launch(t, `[{"node-name": "colod-active0"}]`, func(qmptest.Command) {})
@@ -349,7 +349,7 @@ func TestTakeoverWithoutItsNoteVoidsTheLease(t *testing.T) {
 }
 
 func TestBetterImagesOutlastTheCopy(t *testing.T) {
-	primary, secondary := newTrailNode(t), newTrailNode(t)
+	primary, secondary := newTrailHost(t), newTrailHost(t)
 	primary.connect(t, secondary)
 	secondary.session.KeepFormer = true
 	secondary.writeOut = func(context.Context, *Session) error { return nil }
@@ -366,7 +366,7 @@ func TestBetterImagesOutlastTheCopy(t *testing.T) {
 }
 
 func TestStoppedGuestIsRetriedBeforeTheNextCopy(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	qemu := n.launch(t, "[]", func(qmptest.Command) {})
 	retried := false
 	n.Go = func(fn func()) { fn() }
@@ -379,7 +379,7 @@ func TestStoppedGuestIsRetriedBeforeTheNextCopy(t *testing.T) {
 }
 
 func TestCopyOfAnEarlierColodIsOrphaned(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	q, err := n.launch(t, `[{"node-name": "colod-saved0"}]`, func(qmptest.Command) {}).QMP()
 	must.OK(t, err)
 	if n.followTrail(t.Context(), q); !n.orphaned.Load() {
@@ -388,7 +388,7 @@ func TestCopyOfAnEarlierColodIsOrphaned(t *testing.T) {
 }
 
 func TestMemoryIsNotSavedDuringTheCommit(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var looks atomic.Int32

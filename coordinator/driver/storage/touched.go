@@ -36,7 +36,7 @@ import (
 func (k *Disks) openBook() {
 	_, err := os.Stat(filepath.Join(k.StateDir, "reports", k.Pair.Name))
 	k.Book = images.Open(images.Options{
-		Layout: k.layout, VM: k.Pair.Name, Host: k.Node, History: k.History, HadVM: err == nil, Log: k.Log, Say: k.Say,
+		Layout: k.layout, VM: k.Pair.Name, Host: k.Host, History: k.History, HadVM: err == nil, Log: k.Log, Say: k.Say,
 		Publish: func(all *identity.Images) {
 			if k.Publish != nil {
 				k.Publish(all)
@@ -111,7 +111,7 @@ func (k *Disks) makeWay(hold bool) error {
 		// This host knows itself that its images have differed. The source may have lost that
 		// finding, and release e72ed8ef does not ask to keep the images in a repair.
 		known := k.known()
-		c.Keep = c.Keep || known.concerns(k.Node)
+		c.Keep = c.Keep || known.concerns(k.Host)
 	}
 	v := k.Book.Judge(c)
 	switch {
@@ -180,7 +180,7 @@ func (k *Disks) Adopted() {
 // reportDisplaced has the status name a path that does not lead to the image which QEMU has open.
 func (k *Disks) reportDisplaced() {
 	if path := k.Book.FindDisplaced(); path != "" {
-		fallback.DisplacedImage.Report(k.Ctx, path+" on host "+k.Node+" is not the file that QEMU has open")
+		fallback.DisplacedImage.Report(k.Ctx, path+" on host "+k.Host+" is not the file that QEMU has open")
 	} else {
 		fallback.DisplacedImage.Clear(k.Ctx)
 	}

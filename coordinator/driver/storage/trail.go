@@ -328,7 +328,7 @@ func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk
 	// asks for a crosscheck, if any images are or may be damaged, or if something else may have
 	// written those here.
 	known := k.known()
-	mayDifferAnywhere := talk.trail == nil || talk.terms != nil || known.Node != "" || known.Unknown != "" || k.InDoubt()
+	mayDifferAnywhere := talk.trail == nil || talk.terms != nil || known.Host != "" || known.Unknown != "" || k.InDoubt()
 	if mayDifferAnywhere {
 		return nil
 	}

@@ -24,15 +24,15 @@ import (
 	"colod/qmp/disk"
 )
 
-// trailNode is a host whose QEMU has one image, in a session that has made its first round.
-type trailNode struct {
+// trailHost is a host whose QEMU has one image, in a session that has made its first round.
+type trailHost struct {
 	*Disks
 	session *Session
 	image   string
 }
 
-func newTrailNode(t *testing.T) *trailNode {
-	n := &trailNode{image: filepath.Join(t.TempDir(), "disk")}
+func newTrailHost(t *testing.T) *trailHost {
+	n := &trailHost{image: filepath.Join(t.TempDir(), "disk")}
 	must.OK(t, os.WriteFile(n.image, []byte(strings.Repeat("data", 1<<18)), 0o600))
 	cfg := &config.Pair{Name: "g", Disks: []config.Disk{{Path: n.image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}
 	p := newTestPair()
@@ -50,7 +50,7 @@ func newTrailNode(t *testing.T) *trailNode {
 }
 
 // restart is a new colod after a power cut, whose trail has a lease until that time.
-func (n *trailNode) restart(t *testing.T, lease time.Time) {
+func (n *trailHost) restart(t *testing.T, lease time.Time) {
 	if tr := n.trail.Load(); tr != nil {
 		tr.Until = lease.UnixNano()
 		must.OK(t, statefile.Write(n.trailPath(), trailKind, tr))
@@ -58,7 +58,7 @@ func (n *trailNode) restart(t *testing.T, lease time.Time) {
 	n.Disks = New(n.Options)
 }
 
-func (n *trailNode) offers(t *testing.T) bool {
+func (n *trailHost) offers(t *testing.T) bool {
 	must.OK(t, n.BeforeLaunch(platform.Turn{}, true, false, false))
 	return n.offerTrail() != nil
 }
@@ -67,29 +67,29 @@ func (n *trailNode) offers(t *testing.T) bool {
 func TestTrailEnds(t *testing.T) {
 	past, future := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	for name, c := range map[string]struct {
-		before func(*trailNode) error
+		before func(*trailHost) error
 		lease  time.Time
 		offers bool
 	}{
-		"nothing":                 {func(*trailNode) error { return nil }, future, true},
-		"written after the lease": {func(*trailNode) error { return nil }, past, false},
-		"set back":                {func(n *trailNode) error { return os.Chtimes(n.image, past, past) }, future, false},
-		"set back, but not behind its record": {func(n *trailNode) error {
+		"nothing":                 {func(*trailHost) error { return nil }, future, true},
+		"written after the lease": {func(*trailHost) error { return nil }, past, false},
+		"set back":                {func(n *trailHost) error { return os.Chtimes(n.image, past, past) }, future, false},
+		"set back, but not behind its record": {func(n *trailHost) error {
 			return errors.Join(os.Chtimes(n.image, future, future), n.saveRound(n.session, 2, true, n.images()), os.Chtimes(n.image, past, time.Now()))
 		}, future, false},
-		"replaced": {func(n *trailNode) error {
+		"replaced": {func(n *trailHost) error {
 			return errors.Join(os.WriteFile(n.image+".new", make([]byte, 1<<20), 0o600), os.Rename(n.image+".new", n.image))
 		}, future, false},
-		"a failed write":     {func(n *trailNode) error { n.distrustImages(); return nil }, future, false},
-		"an unfinished copy": {func(n *trailNode) error { return n.layout.BeginCopy("t", "b") }, future, false},
-		"a boot":             {func(n *trailNode) error { return n.BeforeLaunch(platform.Turn{}, false, false, false) }, future, false},
-		"a damaged note": {func(n *trailNode) error {
+		"a failed write":     {func(n *trailHost) error { n.distrustImages(); return nil }, future, false},
+		"an unfinished copy": {func(n *trailHost) error { return n.layout.BeginCopy("t", "b") }, future, false},
+		"a boot":             {func(n *trailHost) error { return n.BeforeLaunch(platform.Turn{}, false, false, false) }, future, false},
+		"a damaged note": {func(n *trailHost) error {
 			n.trail.Store(nil)
 			return os.Truncate(n.trailPath(), 40)
 		}, future, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newTrailNode(t)
+			n := newTrailHost(t)
 			must.OK(t, c.before(n))
 			n.restart(t, c.lease)
 			if got := n.offers(t); got != c.offers {
@@ -105,7 +105,7 @@ func TestTrailEnds(t *testing.T) {
 // TestTrailAfterTheVM: once QEMU has ended, the lease no longer covers a write, even one that keeps
 // the mtime.
 func TestTrailAfterTheVM(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	must.OK(t, errors.Join(n.layout.BeginCopy("s", "b"), n.layout.EndCopy("s")))
 	base := func() string {
 		o, err := n.layout.Offer()
@@ -131,11 +131,11 @@ func TestTrailAfterTheVM(t *testing.T) {
 }
 
 func TestNoRoundAfterAFaultOrTheSession(t *testing.T) {
-	for name, end := range map[string]func(*trailNode){
-		"fault": func(n *trailNode) { n.distrustImages() },
-		"cut":   func(n *trailNode) { n.session.Cut(); n.removeTrail() },
+	for name, end := range map[string]func(*trailHost){
+		"fault": func(n *trailHost) { n.distrustImages() },
+		"cut":   func(n *trailHost) { n.session.Cut(); n.removeTrail() },
 	} {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		end(n)
 		if err := n.saveRound(n.session, 2, true, n.images()); err == nil || n.trail.Load() != nil {
 			t.Errorf("%s: a round is noted: %v", name, err)
@@ -146,7 +146,7 @@ func TestNoRoundAfterAFaultOrTheSession(t *testing.T) {
 // TestDamageAfterAMove: if the comparison that follows a move finds damage, the images that the VM
 // came from may be the good ones, so a repair keeps them.
 func TestDamageAfterAMove(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	differ := &api.DisksVerified{Primary: "a", Secondary: "b", Differs: 64 << 10}
 	n.copiedChanges()
 	if !n.known().Owed {
@@ -171,7 +171,7 @@ func (emptyQEMU) Run(context.Context, string, any, any) error { return nil }
 // other host's trail shows that they are old.
 func TestHostSetBack(t *testing.T) {
 	for name, c := range map[string]struct {
-		node  string
+		host  string
 		other *disk.Trail
 		keeps bool
 	}{
@@ -183,18 +183,18 @@ func TestHostSetBack(t *testing.T) {
 		"a spare's old copy": {"c", &disk.Trail{Session: "r", Round: 9}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newTrailNode(t)
+			n := newTrailHost(t)
 			n.Left()
 			must.OK(t, n.BeforeLaunch(platform.Turn{}, false, false, false))
 			n.Opened()
 			n.followTrail(t.Context(), emptyQEMU{})
 			n.Disks = New(n.Options) // colod is restarted before the other host is back
 			n.Restore()
-			err := n.checkOrigin(c.node, c.other, 0)
-			if keeps, _ := n.Keeps(c.node); keeps != c.keeps || (err != nil) != c.keeps {
+			err := n.checkOrigin(c.host, c.other, 0)
+			if keeps, _ := n.Keeps(c.host); keeps != c.keeps || (err != nil) != c.keeps {
 				t.Errorf("the other node keeps its images: %v; the copy: %v", keeps, err)
 			}
-			must.OK(t, n.checkOrigin(c.node, c.other, 0)) // the next attempt
+			must.OK(t, n.checkOrigin(c.host, c.other, 0)) // the next attempt
 		})
 	}
 }
@@ -202,7 +202,7 @@ func TestHostSetBack(t *testing.T) {
 // TestHostSetBackWithinARound: both hosts have lost power. The other one's clock is an hour behind.
 func TestHostSetBackWithinARound(t *testing.T) {
 	for lastWrite, keeps := range map[time.Duration]bool{0: false, 2 * time.Second: false, time.Minute: true} {
-		a, b := newTrailNode(t), newTrailNode(t)
+		a, b := newTrailHost(t), newTrailHost(t)
 		a.connect(t, b)
 		b.writeOut = func(context.Context, *Session) error { return nil }
 		must.OK(t, a.session.sendRound(t.Context(), 2))
@@ -221,7 +221,7 @@ func TestHostSetBackWithinARound(t *testing.T) {
 // TestFailedLogEndsBothTrails: storage that fails the log may keep the primary's trail. The
 // secondary must not rely on that log after a takeover.
 func TestFailedLogEndsBothTrails(t *testing.T) {
-	primary, secondary := newTrailNode(t), newTrailNode(t)
+	primary, secondary := newTrailHost(t), newTrailHost(t)
 	served := make(chan error, 1)
 	primary.session.Dial = func(context.Context) (net.Conn, error) {
 		a, b := net.Pipe()
@@ -230,7 +230,7 @@ func TestFailedLogEndsBothTrails(t *testing.T) {
 	}
 	primary.endTrails(primary.session, errors.New("input/output error"))
 	must.OK(t, <-served)
-	for _, n := range []*trailNode{primary, secondary} {
+	for _, n := range []*trailHost{primary, secondary} {
 		if n.saveRound(n.session, 2, false, n.images()) == nil {
 			t.Error("a later round is noted")
 		}
@@ -247,7 +247,7 @@ func TestTrailThatStaysIsOutlasted(t *testing.T) {
 		left, wait time.Duration
 		hasEnded   bool
 	}{{-time.Second, 0, false}, {2 * time.Second, 2 * time.Second, false}, {2 * time.Second, 2 * time.Second, true}, {time.Hour, removalWait, false}} {
-		n := newTrailNode(t)
+		n := newTrailHost(t)
 		var log bytes.Buffer
 		n.Log = zerolog.New(&log)
 		synctest.Test(t, func(t *testing.T) {
@@ -275,7 +275,7 @@ func TestTrailThatStaysIsOutlasted(t *testing.T) {
 // TestHungStateDirOnlyDelaysTheVM: it may write without a log once the lease of the trail's file
 // has run out.
 func TestHungStateDirOnlyDelaysTheVM(t *testing.T) {
-	n := newTrailNode(t)
+	n := newTrailHost(t)
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		go n.removeTrailBy(func(string) error { <-t.Context().Done(); return nil })

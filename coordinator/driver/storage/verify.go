@@ -33,15 +33,15 @@ import (
 // findings are what verifications have found. They outlive colod.
 type findings struct {
 	Last *api.DisksVerified `json:"last,omitempty"` // the last verification that this host has made
-	// Node is the host whose images are damaged, and How says how they differ. Both are kept until
+	// Host is the host whose images are damaged, and How says how they differ. Both are kept until
 	// those images are copied again.
-	Node string `json:"node,omitempty"`
+	Host string `json:"node,omitempty"`
 	How  string `json:"how,omitempty"`
-	// With is the host whose images those of Node differ from. It is "" once a third host has the
+	// With is the host whose images those of Host differ from. It is "" once a third host has the
 	// same data.
 	With string `json:"with,omitempty"`
 	// Unknown is why it is not known whether the images of a host are damaged. It is kept as long
-	// as Node would be.
+	// as Host would be.
 	Unknown string `json:"unknown,omitempty"`
 	// Owed says that the last copy has compared only what may have changed, so a full comparison
 	// has to follow.
@@ -57,21 +57,21 @@ type findings struct {
 
 // damaged notes which host's images are damaged, and how they differ. If host is "", no images are
 // damaged.
-func (f *findings) damaged(node, how string) { f.Node, f.How, f.With, f.Unknown = node, how, "", "" }
+func (f *findings) damaged(host, how string) { f.Host, f.How, f.With, f.Unknown = host, how, "", "" }
 
 // differ notes that the images of two hosts differ.
-func (f *findings) differ(node, with, how string) {
-	f.damaged(node, how)
+func (f *findings) differ(host, with, how string) {
+	f.damaged(host, how)
 	f.With = with
 }
 
 // concerns reports whether a host has one of the two sets of images that differ.
-func (f *findings) concerns(host string) bool { return f.Node == host || f.With == host }
+func (f *findings) concerns(host string) bool { return f.Host == host || f.With == host }
 
 // settle notes that the images of the hosts self and other are equal everywhere. A difference from
 // a third host's images stays, because nobody has chosen between them.
 func (f *findings) settle(self, other string) {
-	third := f.Node
+	third := f.Host
 	if third == self {
 		third = f.With
 	}
@@ -102,7 +102,7 @@ func (f *findings) follow(self, primary string, s pair.Status) {
 
 // worse reports whether the images of the given host are the damaged ones, or it is unknown whose
 // are. A copy from that host must then not overwrite the other host's images.
-func (f *findings) worse(node string) bool { return f.Node == node || f.Unknown != "" }
+func (f *findings) worse(host string) bool { return f.Host == host || f.Unknown != "" }
 
 const findingsKind = "colod-verified-1"
 
@@ -132,10 +132,10 @@ func (k *Disks) Restore() {
 		f = findings{Unknown: sentence(err)}
 	}
 	k.findings.Store(&f)
-	k.Book.NoteDamage(f.Node)
-	k.Book.NoteDifference(f.concerns(k.Node))
+	k.Book.NoteDamage(f.Host)
+	k.Book.NoteDifference(f.concerns(k.Host))
 	k.Book.Save()
-	k.Post(pair.Damaged{Node: f.Node, How: f.How})
+	k.Post(pair.Damaged{Host: f.Host, How: f.How})
 }
 
 // learn changes and saves the findings, and reports to the pair machine whose disks are damaged.
@@ -148,9 +148,9 @@ func (k *Disks) learn(change func(*findings)) {
 		return
 	}
 	k.findings.Store(&f)
-	k.Book.NoteDamage(f.Node)
-	k.Book.NoteDifference(f.concerns(k.Node))
-	k.Post(pair.Damaged{Node: f.Node, How: f.How})
+	k.Book.NoteDamage(f.Host)
+	k.Book.NoteDifference(f.concerns(k.Host))
+	k.Post(pair.Damaged{Host: f.Host, How: f.How})
 	k.Save(func() {
 		defer k.Book.Save()
 		if err := statefile.Write(k.findingsPath(), findingsKind, f); err != nil {
@@ -165,13 +165,13 @@ func (k *Disks) Heard(m *pair.Machine, s pair.Status) {
 	if !k.Replicates() || s.Role != pair.Primary || m.Role() != pair.Secondary || s.Session != m.Session() {
 		return
 	}
-	k.learn(func(f *findings) { f.follow(k.Node, m.Partner(), s) })
+	k.learn(func(f *findings) { f.follow(k.Host, m.Partner(), s) })
 }
 
 // copiedWhole notes that a host's images were made equal to those here, whatever they held.
 func (k *Disks) copiedWhole(host string) {
 	k.learn(func(f *findings) {
-		f.settle(k.Node, host)
+		f.settle(k.Host, host)
 		f.Owed, f.Copied = false, time.Now()
 	})
 }
@@ -217,7 +217,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	qemu, s := r.QEMU(), r.Session()
 	switch {
 	case role != pair.Primary || qemu == nil:
-		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Node, state.Describe(why))
+		return nil, fmt.Errorf("the VM does not run on host %s; %s", r.Host, state.Describe(why))
 	case state != pair.Protected && state != pair.Checkpointing || s == nil:
 		return nil, fmt.Errorf("the disks of both hosts can only be compared while the VM is protected; %s", state.Describe(why))
 	}
@@ -256,7 +256,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 		}
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	v := resultOf(&found, r.Node, s.With)
+	v := resultOf(&found, r.Host, s.With)
 	v.Took = time.Since(began).Milliseconds()
 	r.noteVerified(v)
 	return v, nil
@@ -299,8 +299,8 @@ func (k *Disks) explainFindings(f *findings) string {
 			"; so the other host keeps its own when the VM is copied there. colod disk repair " + pair + " copies it now"
 	case k.isAboutThirdHost(f):
 		return fmt.Sprintf("the disks differ: %s. Host %s keeps its images, which may be the good ones: see colod disk list %s. "+
-			"colod disk repair %[3]s chooses the VM's present disks", f.How, f.Node, pair)
-	case f.Node != "":
+			"colod disk repair %[3]s chooses the VM's present disks", f.How, f.Host, pair)
+	case f.Host != "":
 		return damageText(f.How, pair)
 	}
 	return ""
@@ -309,7 +309,7 @@ func (k *Disks) explainFindings(f *findings) string {
 // isAboutThirdHost reports whether the images that differ are on neither host of the session.
 func (k *Disks) isAboutThirdHost(f *findings) bool {
 	s := k.Session()
-	return s != nil && f.Node != "" && f.Node != k.Node && f.Node != s.With
+	return s != nil && f.Host != "" && f.Host != k.Host && f.Host != s.With
 }
 
 // damageText is what operators read of disks that differ.
@@ -443,8 +443,8 @@ func (f *findings) isVerifyDue(v config.Verify, now time.Time) bool {
 // damagedHere notes a difference that was found after a switchover from another host. That host
 // keeps its images permanently when the VM is protected again.
 func (k *Disks) damagedHere(from string, damage *disk.DamageError) {
-	how := describeDifferences(resultOf(&damage.Verified, from, k.Node))
-	k.learn(func(f *findings) { f.differ(k.Node, from, how) })
+	how := describeDifferences(resultOf(&damage.Verified, from, k.Host))
+	k.learn(func(f *findings) { f.differ(k.Host, from, how) })
 	text := fmt.Sprintf("the VM has moved to disks that may be damaged: %s; host %s keeps its own", how, from)
 	k.Log.Error().Msg(text)
 	k.Say(text)

@@ -125,7 +125,7 @@ func TestDue(t *testing.T) {
 // disks. That comparison waits while this host compares another VM's disks as the secondary's host.
 func TestComparisonNeedsNoSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Requests{Disks: savedNode(t, "a")}
+		r := &Requests{Disks: savedHost(t, "a")}
 		r.Where = func() (pair.State, pair.Role, string) { return pair.Protected, pair.Primary, "" }
 		var begun atomic.Bool
 		r.QEMU = func() *platform.Running { begun.Store(true); return nil }

@@ -119,7 +119,7 @@ func find(v *view, wanted func(*Condition) bool) (all []Finding) {
 		for _, m := range c.Find(v) {
 			all = append(all, Finding{
 				Condition: c, Key: m.key(c), Guest: m.labels["pair"], Quiet: m.quiet,
-				Title: m.fill(cmp.Or(c.Title, c.Summary), s.Node), Reason: m.reason, Advice: m.fill(cmp.Or(c.Advice, c.Description), s.Node),
+				Title: m.fill(cmp.Or(c.Title, c.Summary), s.Host), Reason: m.reason, Advice: m.fill(cmp.Or(c.Advice, c.Description), s.Host),
 			})
 		}
 	}
@@ -139,13 +139,13 @@ func (m *match) key(c *Condition) string {
 
 var placeholder = regexp.MustCompile(`\{\{ (?:\$labels\.(\w+)|\$value[^}]*?) \}\}`)
 
-func (m *match) fill(template, node string) string {
+func (m *match) fill(template, host string) string {
 	return placeholder.ReplaceAllStringFunc(template, func(p string) string {
 		switch label := placeholder.FindStringSubmatch(p)[1]; label {
 		case "":
 			return m.value
 		case "instance":
-			return node
+			return host
 		default:
 			return m.labels[label]
 		}

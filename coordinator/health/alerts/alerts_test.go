@@ -17,7 +17,7 @@ var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func healthy() *metrics.Snapshot {
 	peers := []api.Peer{{Node: "b", Up: true, State: "protected", Paths: []api.PeerPath{{Up: true}, {Path: 1, Up: true}}}}
 	s := &metrics.Snapshot{
-		Node: "a", CertExpires: start.AddDate(1, 0, 0), EtcdExpires: map[string]time.Time{"w:2379": start.AddDate(1, 0, 0)}, Peers: peers,
+		Host: "a", CertExpires: start.AddDate(1, 0, 0), EtcdExpires: map[string]time.Time{"w:2379": start.AddDate(1, 0, 0)}, Peers: peers,
 		Supervision: metrics.Supervision{Failures: map[string]uint64{}},
 		Pairs: []metrics.Pair{{Status: &api.PairStatus{
 			Pair: "g", Node: "a", State: "protected", Role: "speaker", Speaker: "a", Generation: 9, Peers: peers,

@@ -27,20 +27,20 @@ import (
 // is answered. Entries are never removed, but an operator may move the file away at any time.
 type Log struct {
 	path string
-	node string
+	host string
 	log  zerolog.Logger
 	mu   sync.Mutex
 }
 
 // Open returns the audit log at path for the named host. The file is opened again for each entry.
-func Open(path, node string, log zerolog.Logger) *Log {
-	return &Log{path: path, node: node, log: log}
+func Open(path, host string, log zerolog.Logger) *Log {
+	return &Log{path: path, host: host, log: log}
 }
 
 // Write appends an entry, and repeats it in colod's own log. If the file cannot be written, that
 // log line has the error too.
 func (a *Log) Write(e api.AuditEntry) {
-	e.Time, e.Node = time.Now(), a.node
+	e.Time, e.Node = time.Now(), a.host
 	err := bounded.Limit(writeWait, func() error { return a.add(e) })
 	ev := a.log.Info()
 	if err != nil {

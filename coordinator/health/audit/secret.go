@@ -67,8 +67,8 @@ func hideFenceArgs(e api.AuditEntry) api.AuditEntry {
 		s, _ := arg.(string)
 		command = append(command, s)
 	}
-	node, _ := e.Args["node"].(string)
-	e.Error = Hide(e.Error, command, node, e.Pair)
+	host, _ := e.Args["node"].(string)
+	e.Error = Hide(e.Error, command, host, e.Pair)
 	e.Args["command"] = all[:1]
 	return e
 }

@@ -31,7 +31,7 @@ type Shared struct {
 func OpenShared(ctx context.Context, stateDir, host string, peers *peer.Set, log zerolog.Logger) *Shared {
 	book, err := OpenBook(filepath.Join(stateDir, "events", "timeline"), host, func(e timeline.Entry) {
 		for _, to := range peers.Names() {
-			peers.Send(to, peer.NodeItself, MessageKind, e)
+			peers.Send(to, peer.HostItself, MessageKind, e)
 		}
 	})
 	if err != nil {

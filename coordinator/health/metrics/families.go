@@ -31,7 +31,7 @@ type Family struct {
 func Families() []Family { return append([]Family(nil), families...) }
 
 var families = []Family{
-	{"colod_build_info", Gauge, "", []string{"node", "version"}, "Always 1; the labels name the host and the version.", func(s sink, n *Snapshot) { s.gauge(1, n.Node, n.Version) }},
+	{"colod_build_info", Gauge, "", []string{"node", "version"}, "Always 1; the labels name the host and the version.", func(s sink, n *Snapshot) { s.gauge(1, n.Host, n.Version) }},
 	{"colod_start_time_seconds", Gauge, "seconds", nil, "When this colod started, in Unix time.", func(s sink, n *Snapshot) { s.at(n.Since) }},
 	{"colod_certificate_expiry_time_seconds", Gauge, "seconds", nil, "When the host's certificate expires, in Unix time.", func(s sink, n *Snapshot) { s.at(n.CertExpires) }},
 	{"colod_etcd_certificate_expiry_time_seconds", Gauge, "seconds", []string{"member"}, "When the certificate of a member of etcd expires, in Unix time. The label is the member's address.", func(s sink, n *Snapshot) {

@@ -36,7 +36,7 @@ var states = []string{"solo", "protected"}
 // sample is a host with all that a snapshot can hold.
 func sample() Snapshot {
 	return Snapshot{
-		Node: "a", Version: "1.0", Since: time.Unix(1000, 0), CertExpires: time.Unix(2000, 500e6), EtcdExpires: map[string]time.Time{"192.0.2.1:2379": time.Unix(3000, 0)}, EventsLost: 1,
+		Host: "a", Version: "1.0", Since: time.Unix(1000, 0), CertExpires: time.Unix(2000, 500e6), EtcdExpires: map[string]time.Time{"192.0.2.1:2379": time.Unix(3000, 0)}, EventsLost: 1,
 		TokenExpires: map[string]time.Time{"prometheus": time.Unix(4000, 0)},
 		Supervision: Supervision{Parts: map[string]uint64{"ok": 9, "failed": 1}, Failures: map[string]uint64{"vm": 2, "path": 0},
 			Actions: map[string]uint64{"vm": 3}, HeartbeatRestarts: 1, Witness: &Witness{Problem: "it is full: empty it"}},
@@ -186,7 +186,7 @@ func TestEmpty(t *testing.T) {
 func TestHostileNames(t *testing.T) {
 	evil := "\"}\n# HELP x \x00\xff\x1b[31m" + strings.Repeat("é", 500)
 	st := &api.PairStatus{Pair: evil, Checkpoints: api.Checkpoints{Reasons: map[string]uint64{}}, Divergences: api.Divergences{ByReason: map[string]uint64{}}}
-	n := Snapshot{Node: evil, Version: evil, Pairs: []Pair{{Status: st}}}
+	n := Snapshot{Host: evil, Version: evil, Pairs: []Pair{{Status: st}}}
 	for i := range 1000 {
 		st.Divergences.ByReason[strings.Repeat("x", i%100)+evil+string(rune('a'+i))] = 1
 		st.Checkpoints.Reasons[strings.Repeat("y", i)] = 1

@@ -16,7 +16,7 @@ import (
 
 // Snapshot is the state of a host at one moment.
 type Snapshot struct {
-	Node, Version string
+	Host, Version string
 	Since         time.Time            // start of this colod
 	CertExpires   time.Time            // of the host's certificate
 	EtcdExpires   map[string]time.Time // of the certificate of each member of etcd, by its address

@@ -164,8 +164,8 @@ func newAlertTracker(after time.Duration, stored map[string]trackedAlert) *alert
 
 // writeAlerts makes one message of the due alerts. Its list of events is empty, because programs
 // that read the list expect a VM and a known kind in each event.
-func writeAlerts(node string, now time.Time, due []Alert) Message {
-	m := Message{ID: fmt.Sprintf("%s-%d-alerts", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, Alerts: due}
+func writeAlerts(host string, now time.Time, due []Alert) Message {
+	m := Message{ID: fmt.Sprintf("%s-%d-alerts", host, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Host: host, Events: []Event{}, Alerts: due}
 	var b strings.Builder
 	var titles []string
 	for i := range due {
@@ -189,6 +189,6 @@ func writeAlerts(node string, now time.Time, due []Alert) Message {
 		b.WriteString("\n")
 	}
 	m.Subject = termsafe.Cut("colod: "+strings.Join(titles, "; "), 200)
-	m.Text = b.String() + "Sent by colod on " + node + ".\n"
+	m.Text = b.String() + "Sent by colod on " + host + ".\n"
 	return m
 }

@@ -70,7 +70,7 @@ type Event struct {
 	// Event is taken_over, crashed, unprotected, damaged, not_served, protected or shut_down.
 	Event     string    `json:"event"`
 	Guest     string    `json:"guest"`
-	Node      string    `json:"node"`           // the host that runs the VM, or ran it last
+	Host      string    `json:"node"`           // the host that runs the VM, or ran it last
 	From      string    `json:"from,omitempty"` // the host that ran the VM before a takeover
 	Condition Condition `json:"condition"`      // now
 	Reason    string    `json:"reason"`
@@ -296,7 +296,7 @@ func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
 	if w.isUnsureOfOutage(g) {
 		told = 0 // it is reported as a new outage
 	}
-	e := Event{Event: string(g.Condition), Guest: g.Name, Node: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
+	e := Event{Event: string(g.Condition), Guest: g.Name, Host: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
 	news := c.findNews(now, g)
 	switch {
 	case news != nil:

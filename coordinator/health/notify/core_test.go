@@ -51,7 +51,7 @@ func story(t *testing.T, c *Core, now *time.Time, text string) string {
 		for range seconds {
 			*now = now.Add(time.Second)
 			for _, e := range c.Step(*now, []Guest{g}) {
-				text := fmt.Sprintf("%d %s %s", int(now.Sub(start).Seconds()), e.Event, e.Node)
+				text := fmt.Sprintf("%d %s %s", int(now.Sub(start).Seconds()), e.Event, e.Host)
 				if e.Reminder {
 					text += " still"
 				}
@@ -133,7 +133,7 @@ func TestFlapping(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		c, now := NewCore(5*time.Minute, nil), start
 		g := Guest{Name: "g", Primary: "a", Condition: Protected, Ours: true}
-		last := Event{Node: "a", Condition: Protected}
+		last := Event{Host: "a", Condition: Protected}
 		longest := 1 + r.IntN(1<<r.IntN(13)) // seconds between two changes
 		step := func(seconds int) (n int) {
 			for range seconds {
@@ -162,9 +162,9 @@ func TestFlapping(t *testing.T) {
 	t.Logf("at most %d messages in a day", most)
 }
 
-// TestSeveralNodes: one host tells at a time, each goes on where the other one ended, and a clock
+// TestSeveralHosts: one host tells at a time, each goes on where the other one ended, and a clock
 // that is wrong changes nothing.
-func TestSeveralNodes(t *testing.T) {
+func TestSeveralHosts(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour, -time.Hour} {
 		a, b := NewCore(5*time.Minute, nil), NewCore(5*time.Minute, nil)
 		now, told := start, []string{}

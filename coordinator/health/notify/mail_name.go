@@ -17,11 +17,11 @@ var hostname = os.Hostname
 
 // fullName returns the host's name with its domain, or "" if it has none. It reads /etc/hosts as
 // hostname -f does, but asks no name server, because that may be the VM which is down.
-func fullName(ctx context.Context, node string) string {
-	host, _ := hostname() // without it, the host's name in the configuration may do
+func fullName(ctx context.Context, host string) string {
+	hostname, _ := hostname() // without it, the host's name in the configuration may do
 	files := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }}
-	canonical, _ := files.LookupCNAME(ctx, host) // most hosts have none
-	for _, name := range []string{node, host, strings.TrimSuffix(canonical, ".")} {
+	canonical, _ := files.LookupCNAME(ctx, hostname) // most hosts have none
+	for _, name := range []string{host, hostname, strings.TrimSuffix(canonical, ".")} {
 		if strings.Contains(name, ".") && config.ValidNodeName(name) && net.ParseIP(name) == nil && !strings.HasPrefix(name, "localhost.") {
 			return name
 		}

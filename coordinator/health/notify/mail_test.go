@@ -37,16 +37,16 @@ func TestStrictMailServer(t *testing.T) {
 	s := &notifytest.MailServer{Mood: strictly}
 	listen(t, s)
 	m := write("a", start, slices.Repeat([]Event{{Event: TakenOver, Guest: strings.Repeat("ü", 90)}}, 3))
-	for _, c := range []struct{ host, node, helo, want string }{
+	for _, c := range []struct{ hostname, host, helo, want string }{
 		{"pve1.example.org", "pve1", "", "EHLO pve1.example.org\r\nMAIL FROM:<colod@pve1.example.org>"},
 		{"without-domain", "a.example.org", "", "EHLO a.example.org\r\nMAIL FROM:<colod@a.example.org>"},
 		{"without-domain", "a", "", "EHLO [127.0.0.1]\r\n"},
 		{"localhost.localdomain", "a", "", "EHLO [127.0.0.1]\r\n"},
 		{"without-domain", "a", "out.example.org", "EHLO out.example.org\r\nMAIL FROM:<colod@out.example.org>"},
 	} {
-		setHostname(t, c.host)
+		setHostname(t, c.hostname)
 		cfg := &config.Notify{Mail: config.Mail{To: slices.Repeat([]string{"administrator@example.org"}, 50), Server: s.Addr, TLS: "none", Helo: c.helo}}
-		_, err := sendMail(t.Context(), cfg, c.node, m)
+		_, err := sendMail(t.Context(), cfg, c.host, m)
 		must.OK(t, err)
 		session := <-s.Got
 		if _, subject, _, err := notifytest.Letter(session); err != nil || subject != m.Subject || !strings.HasPrefix(session, c.want) {

@@ -44,7 +44,7 @@ const fileKind = "colod-notify-1"
 // Options of a notifier.
 type Options struct {
 	Config   *config.Notify
-	Node     string
+	Host     string
 	StateDir string
 	Log      zerolog.Logger
 	Look     func() []Guest // returns the state of all VMs; may take long
@@ -120,7 +120,7 @@ func Start(o Options) *Notifier {
 	maps.DeleteFunc(n.tracker.tracked, func(_ string, a *trackedAlert) bool {
 		return a.Open != nil && slices.Contains(o.Config.Ignore, a.Open.Name)
 	})
-	all := senders(o.Config, o.Node)
+	all := senders(o.Config, o.Host)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n.ways = append(n.ways, &way{name: name, send: all[name], wake: make(chan struct{}, 1)})
 	}
@@ -218,7 +218,7 @@ func (n *Notifier) checkGuests(ctx context.Context) {
 		}
 	}
 	if len(events) > 0 {
-		n.add(write(n.opt.Node, now, events))
+		n.add(write(n.opt.Host, now, events))
 	}
 }
 
@@ -234,7 +234,7 @@ func (n *Notifier) checkAlerts(context.Context) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if due := n.tracker.step(now, findings); len(due) > 0 {
-		n.add(writeAlerts(n.opt.Node, now, due))
+		n.add(writeAlerts(n.opt.Host, now, due))
 	}
 }
 
@@ -257,7 +257,7 @@ func (n *Notifier) retractOutages(guests []Guest) {
 			if len(right) == 0 {
 				m.Ways = nil
 			} else {
-				m.Message = write(n.opt.Node, m.Message.Time, right)
+				m.Message = write(n.opt.Host, m.Message.Time, right)
 			}
 			signal(n.dirty)
 		}
@@ -470,7 +470,7 @@ func (n *Notifier) Test(ctx context.Context) ([]api.NotifyTry, error) {
 	if n == nil {
 		return nil, errors.New("messages have no recipient: add notify to the configuration of this host, and run colod reload")
 	}
-	m := test(n.opt.Node, time.Now())
+	m := test(n.opt.Host, time.Now())
 	all := make([]api.NotifyTry, len(n.ways))
 	var wg sync.WaitGroup
 	for i, w := range n.ways {

@@ -42,7 +42,7 @@ func TestHeadings(t *testing.T) {
 
 func TestTakeoverNamesTheFormerHost(t *testing.T) {
 	for from, want := range map[string]string{"a": "host a", "": "another host"} {
-		text := write("b", time.Time{}, []Event{{Event: TakenOver, Guest: "web1", Node: "b", From: from}}).Text
+		text := write("b", time.Time{}, []Event{{Event: TakenOver, Guest: "web1", Host: "b", From: from}}).Text
 		if !strings.Contains(text, "ran on "+want+".") || strings.Contains(text, "host "+want) {
 			t.Errorf("from %q: %s", from, text)
 		}
@@ -86,7 +86,7 @@ func TestKept(t *testing.T) {
 	start := func(mail config.Mail) *Notifier {
 		return Start(Options{
 			Config: &config.Notify{After: config.Duration(time.Second), Mail: mail, Command: []string{"sh", "-c", `echo "$COLOD_SUBJECT" >>"$0"`, dir + "/out"}},
-			Node:   "a", StateDir: dir, Log: zerolog.New(out), Look: func() []Guest { return []Guest{*g.Load()} },
+			Host:   "a", StateDir: dir, Log: zerolog.New(out), Look: func() []Guest { return []Guest{*g.Load()} },
 		})
 	}
 	lines := func() int {
@@ -143,7 +143,7 @@ func TestEachEventOnce(t *testing.T) {
 			var looks atomic.Int32
 			n := Start(Options{
 				Config: &config.Notify{After: config.Duration(time.Nanosecond), Command: []string{"false"}},
-				Node:   "a", StateDir: dir, Log: zerolog.Nop(), Look: func() []Guest { looks.Add(1); return []Guest{g} },
+				Host:   "a", StateDir: dir, Log: zerolog.Nop(), Look: func() []Guest { looks.Add(1); return []Guest{g} },
 			})
 			eventually(t, "a second look", func() bool { return looks.Load() > 1 })
 			n.Close()
@@ -169,7 +169,7 @@ func TestCloseWithinAnAttempt(t *testing.T) {
 	must.OK(t, syscall.Mkfifo(dir+"/receiver", 0o600))
 	o := Options{
 		Config: &config.Notify{After: config.Duration(time.Second), Command: []string{"sh", "-c", `echo >"$0"; sleep 0.1`, dir + "/receiver"}},
-		Node:   "a", StateDir: dir, Log: zerolog.Nop(),
+		Host:   "a", StateDir: dir, Log: zerolog.Nop(),
 		Look: func() []Guest { return []Guest{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
 	}
 	n := Start(o)
@@ -207,7 +207,7 @@ func TestRefusedMailbox(t *testing.T) {
 	g.Store(&Guest{Name: "g", Condition: Unprotected, Primary: "a", Ours: true})
 	n := Start(Options{
 		Config: &config.Notify{After: config.Duration(time.Second), Mail: config.Mail{To: []string{"gone@example.org", "admin@example.org"}, Server: s.Addr, TLS: "none"}},
-		Node:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []Guest { return []Guest{*g.Load()} },
+		Host:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []Guest { return []Guest{*g.Load()} },
 	})
 	defer n.Close()
 	problem := func() string {
@@ -236,7 +236,7 @@ func TestCutOff(t *testing.T) {
 	see(NotServed, "a", true)
 	n := Start(Options{
 		Config: &config.Notify{After: config.Duration(time.Second), Mail: config.Mail{To: []string{"admin@example.org"}, Server: "127.0.0.1:1", TLS: "none"}},
-		Node:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []Guest { return *guests.Load() },
+		Host:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []Guest { return *guests.Load() },
 	})
 	defer n.Close()
 	queued := func() int {

@@ -46,10 +46,10 @@ type refusal struct {
 }
 
 // senders returns the configured ways of sending, by their keys in the configuration.
-func senders(c *config.Notify, node string) map[string]sender {
+func senders(c *config.Notify, host string) map[string]sender {
 	all := map[string]sender{}
 	if c.Mail.Used() {
-		all["mail"] = func(ctx context.Context, m Message) (string, error) { return sendMail(ctx, c, node, m) }
+		all["mail"] = func(ctx context.Context, m Message) (string, error) { return sendMail(ctx, c, host, m) }
 	}
 	if c.Webhook.Used() {
 		all["webhook"] = func(ctx context.Context, m Message) (string, error) { return post(ctx, c, m) }
@@ -88,13 +88,13 @@ func explainUntrusted(err error) error {
 	return err
 }
 
-func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (string, error) {
+func sendMail(ctx context.Context, c *config.Notify, host string, m Message) (string, error) {
 	to := c.Mail
-	host, port, err := net.SplitHostPort(to.Server)
+	server, port, err := net.SplitHostPort(to.Server)
 	if err != nil {
 		return "", err
 	}
-	t, err := newTLSConfig(c.CA, host)
+	t, err := newTLSConfig(c.CA, server)
 	if err != nil {
 		return "", err
 	}
@@ -109,13 +109,13 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 	if mode == "tls" {
 		conn = tls.Client(conn, t)
 	}
-	s, err := smtp.NewClient(conn, host)
+	s, err := smtp.NewClient(conn, server)
 	if err != nil {
-		return "", fmt.Errorf("port %s of %s does not answer as a mail server: %w", port, host, explainUntrusted(err))
+		return "", fmt.Errorf("port %s of %s does not answer as a mail server: %w", port, server, explainUntrusted(err))
 	}
 	name := to.Helo
 	if name == "" {
-		name = fullName(ctx, node)
+		name = fullName(ctx, host)
 	}
 	if err := s.Hello(cmp.Or(name, addressLiteral(conn.LocalAddr()))); err != nil {
 		return "", fmt.Errorf("%s refuses the greeting, which notify.mail.helo sets: %w", to.Server, err)
@@ -129,11 +129,11 @@ func sendMail(ctx context.Context, c *config.Notify, node string, m Message) (st
 		}
 	}
 	if to.User != "" {
-		if err := authenticate(ctx, s, c, host); err != nil {
+		if err := authenticate(ctx, s, c, server); err != nil {
 			return "", err
 		}
 	}
-	from := to.Sender(cmp.Or(name, node))
+	from := to.Sender(cmp.Or(name, host))
 	if err := s.Mail("<" + from + ">"); err != nil { // go-mail adds no brackets
 		return "", fmt.Errorf("%s refuses the sender %s: %w", to.Server, from, err)
 	}

@@ -108,7 +108,7 @@ func decodeJSON(r *http.Request, body []byte, to any) error {
 // TestServices: each service shows short, long and hostile messages as they are.
 func TestServices(t *testing.T) {
 	const reason = "<!channel> @everyone *é* `x` state_dir & [a](b)"
-	event := Event{Event: string(NotServed), Guest: "web_1", Node: "a", Condition: NotServed, Reason: reason}
+	event := Event{Event: string(NotServed), Guest: "web_1", Host: "a", Condition: NotServed, Reason: reason}
 	for service, standIn := range standIns {
 		shown := make(chan string, 1)
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -177,7 +177,7 @@ func TestWebhookKeepsSecrets(t *testing.T) {
 		address := strings.Replace(server.URL, "//", "//user:SECRET3@", 1) + "/api/webhooks/42/SECRET1?wait=true&sig=SECRET%2B2"
 		n := Start(Options{
 			Config: &config.Notify{After: config.Duration(time.Nanosecond), Webhook: config.Webhook{URL: address, HeaderFile: headers}},
-			Node:   "a", StateDir: t.TempDir(), Log: zerolog.New(out),
+			Host:   "a", StateDir: t.TempDir(), Log: zerolog.New(out),
 			Look: func() []Guest { return []Guest{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
 		})
 		eventually(t, "the answer", func() bool { return strings.Contains(out.String(), fmt.Sprint("answered ", code)) })

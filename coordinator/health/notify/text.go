@@ -18,7 +18,7 @@ import (
 type Message struct {
 	ID      string    `json:"id"` // the same when it is sent again
 	Time    time.Time `json:"time"`
-	Node    string    `json:"node"` // the host that sends the message
+	Host    string    `json:"node"` // the host that sends the message
 	Subject string    `json:"subject"`
 	Text    string    `json:"text"`
 	Events  []Event   `json:"events"` // none in a test, and none beside alerts
@@ -103,8 +103,8 @@ var reminderTitles = map[string]string{
 }
 
 // write makes one message of the events.
-func write(node string, now time.Time, events []Event) Message {
-	m := Message{ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: events}
+func write(host string, now time.Time, events []Event) Message {
+	m := Message{ID: fmt.Sprintf("%s-%d", host, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Host: host, Events: events}
 	var b strings.Builder
 	var titles []string
 	for i := range events {
@@ -112,7 +112,7 @@ func write(node string, now time.Time, events []Event) Message {
 		e.Reason = termsafe.Foreign(e.Reason)
 		w := pick(e.Booted, booted, wordings[e.Event])
 		from := pick(e.From == "", "another host", "host "+termsafe.Line(e.From))
-		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Node, "(unknown)")), "{from}", from).Replace
+		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Host, "(unknown)")), "{from}", from).Replace
 		title := fill(w.title)
 		if again, ok := reminderTitles[e.Event]; ok && e.Reminder {
 			title = fill(again)
@@ -152,17 +152,17 @@ func write(node string, now time.Time, events []Event) Message {
 		slices.Sort(titles)
 		m.Subject = termsafe.Cut(fmt.Sprintf("colod: %d VMs: %s", len(titles), strings.Join(titles, ", ")), 200)
 	}
-	fmt.Fprintf(&b, "Sent by colod on host %s.\n", node)
+	fmt.Fprintf(&b, "Sent by colod on host %s.\n", host)
 	m.Text = b.String()
 	return m
 }
 
 // test returns the message with which people test the ways of sending.
-func test(node string, now time.Time) Message {
+func test(host string, now time.Time) Message {
 	return Message{
-		ID: fmt.Sprintf("%s-%d", node, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Node: node, Events: []Event{}, isTest: true,
-		Subject: "colod: test message from host " + node,
-		Text: "This is a test. Host " + node + " can send messages about its VMs.\n\n" +
+		ID: fmt.Sprintf("%s-%d", host, now.UnixNano()), Time: now.UTC().Truncate(time.Second), Host: host, Events: []Event{}, isTest: true,
+		Subject: "colod: test message from host " + host,
+		Text: "This is a test. Host " + host + " can send messages about its VMs.\n\n" +
 			"colod sends one when a VM is unprotected, was taken over, was down, does not serve clients, or is protected again.\n" +
 			"It also reports faults of the hosts, such as a witness that is off, or storage that is nearly full.\n",
 	}

@@ -24,7 +24,7 @@ import (
 // SizesOptions are what Sizes needs from the VM's driver.
 type SizesOptions struct {
 	Pair     *config.Pair
-	Node     string // this host's name
+	Host     string // this host's name
 	StateDir string // the host's state_dir
 	Log      zerolog.Logger
 	Save     func(func())   // runs a function that writes to the host's disk
@@ -136,7 +136,7 @@ func (s *Sizes) Compare() *api.GuestSize {
 // Tell calls say once for each new difference from the configuration. It is called on the pair
 // machine's goroutine.
 func (s *Sizes) Tell(say func(string)) {
-	now := s.Compare().Differences(s.Node)
+	now := s.Compare().Differences(s.Host)
 	for _, text := range now {
 		if !slices.Contains(s.told, text) {
 			say(text)

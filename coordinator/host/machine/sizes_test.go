@@ -21,7 +21,7 @@ func sizesOf(t *testing.T, p *config.Pair) *Sizes {
 // TestSizeAgreed: the other host accepts the running VM's size, whatever the configurations say. A
 // description without a size fits only the same configuration.
 func TestSizeAgreed(t *testing.T) {
-	node := func(memory config.Size) *Sizes {
+	host := func(memory config.Size) *Sizes {
 		return sizesOf(t, &config.Pair{Name: "g", VM: config.VM{Memory: memory << 20, SMP: 1}})
 	}
 	for _, c := range []struct {
@@ -36,7 +36,7 @@ func TestSizeAgreed(t *testing.T) {
 		{"and the guest started again", 128, 128, 64},
 		{"both were changed", 64, 128, 128},
 	} {
-		a, b := node(c.a), node(c.b)
+		a, b := host(c.a), host(c.b)
 		p := pair.Prepare{Guest: a.fingerprint}
 		a.Propose(&p, Size{Memory: c.now << 20, SMP: 1})
 		b.Agree(&p)
@@ -55,7 +55,7 @@ func TestSizeAgreed(t *testing.T) {
 // larger ones in its configuration.
 func TestSizesAgreed(t *testing.T) {
 	const g = int64(1) << 30
-	node := func(kind string, bytes int64) *Sizes {
+	host := func(kind string, bytes int64) *Sizes {
 		return sizesOf(t, &config.Pair{Name: "g", Disks: []config.Disk{{Path: "/i/a", Format: "raw", Size: config.Size(bytes), Kind: kind}, {Path: "/i/b", Format: "raw", Size: config.Size(g), Kind: "replicated"}}})
 	}
 	for _, c := range []struct {
@@ -76,7 +76,7 @@ func TestSizesAgreed(t *testing.T) {
 		{"both have the size of before", "replicated", 2, 1, 1, true, nil},
 		{"a shared disk", "shared", 1, 1, 2, false, nil},
 	} {
-		a, b := node(c.kind, c.a*g), node(c.kind, c.b*g)
+		a, b := host(c.kind, c.a*g), host(c.kind, c.b*g)
 		a.Disks = func() []int64 { return []int64{c.now * g, g} }
 		p := pair.Prepare{Guest: a.fingerprint}
 		a.Propose(&p, a.own)
@@ -86,8 +86,8 @@ func TestSizesAgreed(t *testing.T) {
 		}
 	}
 	// The description has no sizes of disks.
-	b := node("replicated", 2*g)
-	if p := (pair.Prepare{Guest: node("replicated", g).fingerprint}); b.Agree(&p) != nil || p.Guest == b.fingerprint {
+	b := host("replicated", 2*g)
+	if p := (pair.Prepare{Guest: host("replicated", g).fingerprint}); b.Agree(&p) != nil || p.Guest == b.fingerprint {
 		t.Error("another guest is accepted")
 	}
 }

@@ -28,7 +28,7 @@ type Site struct {
 	CA    *certs.Authority
 	Addr  map[string]string // by host
 
-	Nodes       []string // the VM's hosts; a and b if it is empty. The others are spares
+	HostNames   []string // the VM's hosts; a and b if it is empty. The others are spares
 	WitnessYAML string   // the witness in the configuration; a file if it is empty
 	PairYAML    string   // further lines of the VM's configuration; {dir} is the host's directory
 	VMYAML      string   // further keys below vm, each after a comma
@@ -76,9 +76,9 @@ func FreeAddr(t testing.TB) string {
 
 // WriteCerts writes a host's certificate files. The certificate is issued for name, which may
 // differ from the host's name.
-func (s *Site) WriteCerts(node, name string, ca *certs.Authority) {
+func (s *Site) WriteCerts(host, name string, ca *certs.Authority) {
 	s.T.Helper()
-	dir := filepath.Join(s.Dir, node, "tls")
+	dir := filepath.Join(s.Dir, host, "tls")
 	os.RemoveAll(dir)
 	id, err := ca.Issue(name, time.Hour)
 	if err == nil {
@@ -91,28 +91,28 @@ func (s *Site) WriteCerts(node, name string, ca *certs.Authority) {
 }
 
 // Config writes and returns the configuration of a host.
-func (s *Site) Config(node string) *config.Config {
+func (s *Site) Config(host string) *config.Config {
 	s.T.Helper()
-	dir := filepath.Join(s.Dir, node)
+	dir := filepath.Join(s.Dir, host)
 	arb := s.WitnessYAML
 	if arb == "" {
 		arb = fmt.Sprintf("{file: {path: %s/arbiter}}", s.Dir)
 	}
-	list := s.Nodes
+	list := s.HostNames
 	if len(list) == 0 {
 		list = []string{"a", "b"}
 	}
-	var nodes []string
+	var hosts []string
 	for _, n := range list {
-		nodes = append(nodes, fmt.Sprintf("{name: %s, address: %q}", n, s.Addr[n]))
+		hosts = append(hosts, fmt.Sprintf("{name: %s, address: %q}", n, s.Addr[n]))
 	}
 	pairs := fmt.Sprintf(`
   - name: g
     nodes: [%s]
     %s
     vm: {memory: 64M, grace: 1s%s}
-%s`, strings.Join(nodes, ", "), cmp.Or(s.NetworkYAML, `network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}`), s.VMYAML, strings.ReplaceAll(s.PairYAML, "{dir}", dir))
-	if !slices.Contains(list, node) {
+%s`, strings.Join(hosts, ", "), cmp.Or(s.NetworkYAML, `network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}`), s.VMYAML, strings.ReplaceAll(s.PairYAML, "{dir}", dir))
+	if !slices.Contains(list, host) {
 		pairs = " []\nspare: {bridge: br0}\n"
 	}
 	text := fmt.Sprintf(`
@@ -123,7 +123,7 @@ state_dir: %s/state
 run_dir: %s/run
 heartbeat: {interval: 20ms, timeout: 1s}
 arbiter: %s
-pairs:%s`, node, s.Addr[node], dir, dir, arb, pairs)
+pairs:%s`, host, s.Addr[host], dir, dir, arb, pairs)
 	cfg, err := config.Parse(filepath.Join(dir, "colod.yaml"), []byte(text))
 	must.OK(s.T, err)
 	must.OK(s.T, os.WriteFile(cfg.File, []byte(text), 0o600))
@@ -131,6 +131,6 @@ pairs:%s`, node, s.Addr[node], dir, dir, arb, pairs)
 }
 
 // QEMU returns the QEMU of the VM g that was launched last on a host, or nil.
-func (s *Site) QEMU(node string) *QEMU {
-	return s.Hosts.QEMU(platform.VMDir(filepath.Join(s.Dir, node, "run"), "g"))
+func (s *Site) QEMU(host string) *QEMU {
+	return s.Hosts.QEMU(platform.VMDir(filepath.Join(s.Dir, host, "run"), "g"))
 }

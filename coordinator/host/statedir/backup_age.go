@@ -35,7 +35,7 @@ const overdueAfter = 53 * time.Hour
 
 // BackupWatch keeps the time of one VM's newest backup.
 type BackupWatch struct {
-	Node string
+	Host string
 	Path string // of the file that keeps the time
 	Log  zerolog.Logger
 
@@ -125,7 +125,7 @@ func (w *BackupWatch) ExplainOverdue() string {
 	const cure = "see systemctl status colod-nightly.timer and journalctl -u colod-nightly on host "
 	since := age.Time.Local().Format("2006-01-02 15:04")
 	if !age.Made {
-		return fmt.Sprintf("no backup was made, although nightly backups are on since %s: %s%s", since, cure, w.Node)
+		return fmt.Sprintf("no backup was made, although nightly backups are on since %s: %s%s", since, cure, w.Host)
 	}
-	return fmt.Sprintf("the newest backup that this host knows is from %s: %s%s", since, cure, w.Node)
+	return fmt.Sprintf("the newest backup that this host knows is from %s: %s%s", since, cure, w.Host)
 }

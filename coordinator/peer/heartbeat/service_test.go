@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// node is one host's heartbeat service, with the events that it has reported.
-type node struct {
+// host is one host's heartbeat service, with the events that it has reported.
+type host struct {
 	*Service
 	events chan Event
 }
@@ -43,14 +43,14 @@ type node struct {
 // inProcess is the command of a process that exchanges the heartbeats.
 func inProcess() []string { return []string{"/usr/bin/env", "HEARTBEAT_TEST=process", os.Args[0]} }
 
-func newNode(t *testing.T, paths int) *node {
+func newHost(t *testing.T, paths int) *host {
 	t.Helper()
-	return newNodeOf(t, paths, nil)
+	return newHostOf(t, paths, nil)
 }
 
-func newNodeOf(t *testing.T, paths int, command []string, change ...func(*Options)) *node {
+func newHostOf(t *testing.T, paths int, command []string, change ...func(*Options)) *host {
 	t.Helper()
-	n := &node{events: make(chan Event, 1024)}
+	n := &host{events: make(chan Event, 1024)}
 	listen := make([]string, paths)
 	for i := range listen {
 		listen[i] = "127.0.0.1:0"
@@ -66,7 +66,7 @@ func newNodeOf(t *testing.T, paths int, command []string, change ...func(*Option
 	return n
 }
 
-func (n *node) await(t *testing.T, want Event) {
+func (n *host) await(t *testing.T, want Event) {
 	t.Helper()
 	limit := time.After(time.Minute)
 	var seen []Event
@@ -92,13 +92,13 @@ func (n *node) await(t *testing.T, want Event) {
 }
 
 // join makes the two known to each other, as a and b.
-func join(t *testing.T, a, b *node) {
+func join(t *testing.T, a, b *host) {
 	t.Helper()
 	must.OK(t, errors.Join(a.AddPeer("b", b.Local()), b.AddPeer("a", a.Local())))
 	rekey(t, a, b, "first")
 }
 
-func rekey(t *testing.T, a, b *node, text string) {
+func rekey(t *testing.T, a, b *host, text string) {
 	t.Helper()
 	ka, kb := testKeys(text)
 	must.OK(t, errors.Join(a.Expect("b", ka), b.Expect("a", kb), a.Use("b", ka), b.Use("a", kb)))
@@ -110,15 +110,15 @@ func TestService(t *testing.T) { testService(t, nil) }
 func TestProcess(t *testing.T) { testService(t, inProcess()) }
 
 func testService(t *testing.T, command []string) {
-	a, b := newNodeOf(t, 2, command), newNodeOf(t, 2, command)
+	a, b := newHostOf(t, 2, command), newHostOf(t, 2, command)
 	if up, known := a.Peer("b"); up || known || a.Paths("b") != nil {
 		t.Error("a peer is there before it was added")
 	}
 	join(t, a, b)
 	a.await(t, PeerUp{Peer: "b"})
 	b.await(t, PeerUp{Peer: "a"})
-	for _, n := range []*node{a, b} {
-		peer := map[*node]string{a: "b", b: "a"}[n]
+	for _, n := range []*host{a, b} {
+		peer := map[*host]string{a: "b", b: "a"}[n]
 		must.Come(t, "both paths are measured", func() bool {
 			p := n.Paths(peer)
 			return len(p) == 2 && p[0].Up && p[1].Up && p[0].RTTP50 > 0 && p[1].RTTP99 > 0 && p[0].Sent > 20
@@ -172,10 +172,10 @@ func testService(t *testing.T, command []string) {
 
 // TestUnevenPaths: a path that goes nowhere is down, never up, and does not matter.
 func TestUnevenPaths(t *testing.T) {
-	a, b := newNode(t, 1), newNode(t, 3)
+	a, b := newHost(t, 1), newHost(t, 3)
 	join(t, a, b)
-	for _, n := range []*node{a, b} {
-		peer := map[*node]string{a: "b", b: "a"}[n]
+	for _, n := range []*host{a, b} {
+		peer := map[*host]string{a: "b", b: "a"}[n]
 		must.Come(t, "three paths", func() bool {
 			p := n.Paths(peer)
 			return len(p) == 3 && p[0].Up && p[1].Up && p[2].Up
@@ -195,7 +195,7 @@ func TestUnevenPaths(t *testing.T) {
 
 // TestForgery: what a stranger sends, or sends again, changes nothing.
 func TestForgery(t *testing.T) {
-	a, b := newNode(t, 1), newNode(t, 1)
+	a, b := newHost(t, 1), newHost(t, 1)
 	join(t, a, b)
 	a.await(t, PeerUp{Peer: "b"})
 	conn, err := net.Dial("udp", a.Local()[0])
@@ -272,7 +272,7 @@ func TestOptions(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
-	n := newNode(t, 1)
+	n := newHost(t, 1)
 	for want, err := range map[string]error{
 		"0 addresses":        n.AddPeer("b", nil),
 		"resolve address":    n.AddPeer("b", []string{"127.0.0.1"}),
@@ -287,8 +287,8 @@ func TestOptions(t *testing.T) {
 }
 
 func TestIPv6(t *testing.T) {
-	mk := func(listen string) *node {
-		return newNodeOf(t, 1, nil, func(o *Options) { o.Listen = []string{listen} })
+	mk := func(listen string) *host {
+		return newHostOf(t, 1, nil, func(o *Options) { o.Listen = []string{listen} })
 	}
 	// One side listens on every address, of both versions.
 	a, b := mk("127.0.0.1:0"), mk(":0")
@@ -382,7 +382,7 @@ func testSleeper(t *testing.T, peer string) {
 			return ""
 		}
 	}
-	a := newNode(t, 1)
+	a := newHost(t, 1)
 	must.OK(t, a.AddPeer("b", []string{line()}))
 	k, _ := testKeys("x")
 	must.OK(t, errors.Join(a.Expect("b", k), a.Use("b", k)))
@@ -412,7 +412,7 @@ func testSleeper(t *testing.T, peer string) {
 
 // TestRestart: the process is replaced when it is killed, and knows the peers.
 func TestRestart(t *testing.T) {
-	a, b := newNodeOf(t, 1, inProcess()), newNode(t, 1)
+	a, b := newHostOf(t, 1, inProcess()), newHost(t, 1)
 	join(t, a, b)
 	a.await(t, PeerUp{Peer: "b"})
 	b.await(t, PeerUp{Peer: "a"})
@@ -458,12 +458,12 @@ func TestSoak(t *testing.T) {
 		must.OK(t, load.Start())
 		defer func() { load.Process.Kill(); load.Wait() }()
 	}
-	a, b := newNodeOf(t, 2, inProcess(), patience), newNodeOf(t, 2, inProcess(), patience)
+	a, b := newHostOf(t, 2, inProcess(), patience), newHostOf(t, 2, inProcess(), patience)
 	join(t, a, b)
 	a.await(t, PeerUp{Peer: "b"})
 	b.await(t, PeerUp{Peer: "a"})
 	time.Sleep(length)
-	for _, n := range []*node{a, b} {
+	for _, n := range []*host{a, b} {
 		for len(n.events) > 0 {
 			if e, ok := (<-n.events).(PeerDown); ok {
 				t.Errorf("%#v", e)

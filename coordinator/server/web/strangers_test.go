@@ -27,10 +27,10 @@ func TestStrangersKeepNobodyOut(t *testing.T) {
 	in := func(name string) string { return filepath.Join(dir, name) }
 	ca, err := certs.NewAuthority("test", time.Hour)
 	must.OK(t, err)
-	node, err := ca.Issue("a", time.Hour)
+	host, err := ca.Issue("a", time.Hour)
 	must.OK(t, err)
 	must.OK(t, ca.Save(in("ca.pem"), in("ca.key")))
-	must.OK(t, node.Save(in("a.pem"), in("a.key")))
+	must.OK(t, host.Save(in("a.pem"), in("a.key")))
 	token, line := makeToken(t, "grafana", Read)
 	s, err := Listen(Options{
 		Listen: "127.0.0.1:0", Cert: in("a.pem"), Key: in("a.key"), ClientCA: in("ca.pem"), Tokens: tokensFile(t, line), Handler: echo, Log: zerolog.Nop(),

@@ -287,7 +287,7 @@ func TestServer(t *testing.T) {
 	dir := t.TempDir()
 	ca, err := certs.NewAuthority("test", time.Hour)
 	must.OK(t, err)
-	save := func(n *certs.Node, err error, name string) {
+	save := func(n *certs.Host, err error, name string) {
 		t.Helper()
 		if err == nil {
 			err = n.Save(filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key"))
@@ -295,8 +295,8 @@ func TestServer(t *testing.T) {
 		must.OK(t, err)
 	}
 	must.OK(t, ca.Save(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")))
-	node, err := ca.Issue("a", time.Hour)
-	save(node, err, "a")
+	host, err := ca.Issue("a", time.Hour)
+	save(host, err, "a")
 	reader, err := ca.IssueClient("grafana", RoleURI(Read), time.Hour)
 	save(reader, err, "grafana")
 	operator, err := ca.IssueClient("alice", RoleURI(Operate), time.Hour)
@@ -380,12 +380,12 @@ func TestServerFilesReplaced(t *testing.T) {
 		ca, err := certs.NewAuthority(by, time.Hour)
 		must.OK(t, err)
 		roots.AddCert(ca.Cert)
-		node, err := ca.Issue("a", time.Hour)
+		host, err := ca.Issue("a", time.Hour)
 		must.OK(t, err)
 		client, err := ca.IssueClient("alice", RoleURI(Operate), time.Hour)
 		must.OK(t, err)
 		pair, err := tls.X509KeyPair(client.CertPEM, client.KeyPEM)
-		if err = errors.Join(err, ca.Save(at(by+".ca"), at(by+".cakey")), node.Save(at(by+".pem"), at(by+".key"))); err != nil {
+		if err = errors.Join(err, ca.Save(at(by+".ca"), at(by+".cakey")), host.Save(at(by+".pem"), at(by+".key"))); err != nil {
 			t.Fatal(err)
 		}
 		return &pair

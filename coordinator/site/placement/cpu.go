@@ -13,9 +13,9 @@ const OldCPU = "qemu64"
 
 // ChooseCPU returns the best model that all these hosts can give a VM. A host that has published no
 // facts is left out. A host that names no models takes only OldCPU.
-func ChooseCPU(nodes []Facts) string {
+func ChooseCPU(hosts []Facts) string {
 	for _, model := range CPUs {
-		if !slices.ContainsFunc(nodes, func(f Facts) bool { return f.QEMU != "" && !slices.Contains(f.Guests, model) }) {
+		if !slices.ContainsFunc(hosts, func(f Facts) bool { return f.QEMU != "" && !slices.Contains(f.Guests, model) }) {
 			return model
 		}
 	}

@@ -175,7 +175,7 @@ func major(version string) (int, bool) {
 // Two hosts are drawn, instead of taking the best of all, because the facts are seconds old and
 // many VMs choose at once when a host is lost. They would all take the same host. The better of two
 // still keeps the load even (M. Mitzenmacher, "How useful is old information?", 2000).
-func Choose(n Needs, all []Facts) (node, reason string, refused map[string]string) {
+func Choose(n Needs, all []Facts) (host, reason string, refused map[string]string) {
 	refused = map[string]string{}
 	var fit []*Facts
 	for i := range all {

@@ -65,7 +65,7 @@ func TestChoose(t *testing.T) {
 	c, d := fits("c"), fits("d")
 	for name, x := range map[string]struct {
 		change    func(n *Needs, b, c, d *Facts)
-		node, why string
+		host, why string
 	}{
 		"the list's first":         {func(*Needs, *Facts, *Facts, *Facts) {}, "b", "earlier in the VM's list than c"},
 		"another domain":           {func(_ *Needs, b, _, _ *Facts) { b.Domain = "rack1" }, "c", "as good as d, and first by name"},
@@ -84,11 +84,11 @@ func TestChoose(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n, b, c, d := needs(), fits("b"), c, d
 			x.change(&n, &b, &c, &d)
-			node, why, refused := Choose(n, []Facts{d, b, c})
-			if node != x.node || !strings.Contains(why, x.why) {
-				t.Errorf("%q: %q, want %q: %q; refused %v", node, why, x.node, x.why, refused)
+			host, why, refused := Choose(n, []Facts{d, b, c})
+			if host != x.host || !strings.Contains(why, x.why) {
+				t.Errorf("%q: %q, want %q: %q; refused %v", host, why, x.host, x.why, refused)
 			}
-			if node == "" && len(refused) != 3 {
+			if host == "" && len(refused) != 3 {
 				t.Errorf("refused %v", refused)
 			}
 		})
@@ -120,13 +120,13 @@ func TestChooseAny(t *testing.T) {
 				fit++
 			}
 		}
-		node, why, refused := Choose(n, all)
-		if len(refused)+fit != len(all) || (node == "") != (fit == 0) || (why == "") != (fit == 0) || refused[node] != "" {
-			t.Fatalf("%d of %d fit; chose %q (%s), refused %v", fit, len(all), node, why, refused)
+		host, why, refused := Choose(n, all)
+		if len(refused)+fit != len(all) || (host == "") != (fit == 0) || (why == "") != (fit == 0) || refused[host] != "" {
+			t.Fatalf("%d of %d fit; chose %q (%s), refused %v", fit, len(all), host, why, refused)
 		}
 		rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		if again, _, _ := Choose(n, all); again != node {
-			t.Fatalf("chose %q, and %q from the same in another order", node, again)
+		if again, _, _ := Choose(n, all); again != host {
+			t.Fatalf("chose %q, and %q from the same in another order", host, again)
 		}
 		if got := Refusals(refused); strings.Count(got, "MiB of memory are free") != len(refused) {
 			t.Fatalf("%d refused: %s", len(refused), got)
@@ -138,9 +138,9 @@ func TestChooseAny(t *testing.T) {
 // host. With the better of two, the host with the fewest VMs is drawn twice as often as the
 // average.
 func TestChooseMany(t *testing.T) {
-	const nodes, pairs = 100, 4000
+	const hosts, pairs = 100, 4000
 	var all []Facts
-	for i := range nodes {
+	for i := range hosts {
 		f := fits(fmt.Sprintf("n%02d", i))
 		f.Running = 20 + i%7
 		all = append(all, f)
@@ -150,25 +150,25 @@ func TestChooseMany(t *testing.T) {
 	for i := range pairs {
 		n := needs()
 		n.Pair, n.Listed = fmt.Sprint("pair", i), []string{"lost1", "lost2"}
-		node, why, _ := Choose(n, all)
+		host, why, _ := Choose(n, all)
 		if !strings.Contains(why, "drawn out of 100 equals") {
 			t.Fatal(why)
 		}
-		got[node]++
-		n.Last = []string{node} // it refused
-		if again, _, _ := Choose(n, all); again == node {
-			t.Fatalf("%s chosen again for pair%d although it refused", node, i)
+		got[host]++
+		n.Last = []string{host} // it refused
+		if again, _, _ := Choose(n, all); again == host {
+			t.Fatalf("%s chosen again for pair%d although it refused", host, i)
 		}
 	}
-	most, mean := 0, pairs/nodes
+	most, mean := 0, pairs/hosts
 	for _, n := range got {
 		most = max(most, n)
 	}
 	if most > 3*mean || got["n50"] < mean {
 		t.Errorf("of %d pairs %d chose one node, %d the empty one; on the average it is %d", pairs, most, got["n50"], mean)
 	}
-	if len(got) < nodes*3/4 {
-		t.Errorf("only %d of %d nodes were chosen", len(got), nodes)
+	if len(got) < hosts*3/4 {
+		t.Errorf("only %d of %d nodes were chosen", len(got), hosts)
 	}
 }
 

@@ -43,7 +43,7 @@ type Move struct {
 // Site reaches all hosts, including this one.
 type Site interface {
 	// Ask returns a host's report. If move is not nil, the host carries it out first.
-	Ask(ctx context.Context, node string, move *Move) (Report, error)
+	Ask(ctx context.Context, host string, move *Move) (Report, error)
 }
 
 // ErrAbsent is the error of Site.Ask for a host that cannot be reached.
@@ -68,7 +68,7 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 	if err != nil {
 		return answer, err
 	}
-	for _, name := range s.listNodes() {
+	for _, name := range s.listHosts() {
 		// All hosts must move to a witness without an identity. Otherwise only those must that have
 		// used another witness.
 		if id := s.reports[name].Witness; c.ID == "" || id != c.ID && id != "" {
@@ -83,7 +83,7 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 		err = fmt.Errorf("%s used another witness, and this one is not empty: it has records of %s. Set up an empty one, or %s",
 			join(answer.Moved), join(c.Pairs), manualWay)
 	default:
-		answer.Moved = s.listNodes()
+		answer.Moved = s.listHosts()
 		err = s.fill(ctx, site, c, force)
 	}
 	answer.Identity, answer.Pairs = c.ID, append([]string{}, c.Pairs...)
@@ -103,7 +103,7 @@ func Relocate(ctx context.Context, site Site, self, endpoint string) (former str
 	if former = s.reports[self].Endpoint; former == endpoint {
 		former = ""
 	}
-	return former, s.moveAll(ctx, site, s.listNodes(), Move{Endpoint: endpoint})
+	return former, s.moveAll(ctx, site, s.listHosts(), Move{Endpoint: endpoint})
 }
 
 // askAll asks this host, and every host that an answer names.
@@ -133,7 +133,7 @@ func askAll(ctx context.Context, site Site, self string) (*survey, error) {
 	return s, nil
 }
 
-func (s *survey) listNodes() []string { return slices.Sorted(maps.Keys(s.reports)) }
+func (s *survey) listHosts() []string { return slices.Sorted(maps.Keys(s.reports)) }
 
 // fill moves all hosts to the empty cluster c, and writes their ownership records into it.
 func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force bool) error {
@@ -151,7 +151,7 @@ func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force b
 	if err := c.Reserve(ctx, MakeHeir(last)); err != nil {
 		return err
 	}
-	if err := s.moveAll(ctx, site, s.listNodes(), Move{To: c.Reserved, Force: force}); err != nil {
+	if err := s.moveAll(ctx, site, s.listHosts(), Move{To: c.Reserved, Force: force}); err != nil {
 		return err
 	}
 	// Only these reports count: the old witness may have answered after the first ones.
@@ -175,7 +175,7 @@ func (s *survey) checkMissing(force bool) error {
 // or "".
 func (s *survey) findLastWitness() (last string, err error) {
 	var user string
-	for _, name := range s.listNodes() {
+	for _, name := range s.listHosts() {
 		switch r := s.reports[name]; {
 		case len(r.Records) == 0:
 		case last != "" && !IsSameLineage(last, r.Witness):
@@ -187,8 +187,8 @@ func (s *survey) findLastWitness() (last string, err error) {
 	return last, nil
 }
 
-func (s *survey) moveAll(ctx context.Context, site Site, nodes []string, move Move) (err error) {
-	for _, name := range nodes {
+func (s *survey) moveAll(ctx context.Context, site Site, hosts []string, move Move) (err error) {
+	for _, name := range hosts {
 		if s.reports[name], err = site.Ask(ctx, name, &move); err != nil {
 			return fmt.Errorf("move host %s to the new witness: %w", name, err)
 		}
@@ -200,7 +200,7 @@ func (s *survey) moveAll(ctx context.Context, site Site, nodes []string, move Mo
 // after something was forced, or after the restore of a backup.
 func (s *survey) mergeRecords(force bool) ([]witness.Record, error) {
 	newest := map[string]witness.Record{}
-	for _, name := range s.listNodes() {
+	for _, name := range s.listHosts() {
 		report := s.reports[name]
 		for _, r := range report.Records {
 			known := newest[r.Pair]
@@ -211,7 +211,7 @@ func (s *survey) mergeRecords(force bool) ([]witness.Record, error) {
 			}
 		}
 	}
-	for _, name := range s.listNodes() {
+	for _, name := range s.listHosts() {
 		report := s.reports[name]
 		for _, r := range report.Records {
 			chosen := newest[r.Pair]

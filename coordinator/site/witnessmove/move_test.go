@@ -16,11 +16,11 @@ type fakeSite struct {
 	err     error
 }
 
-func (s fakeSite) Ask(_ context.Context, node string, move *Move) (Report, error) {
+func (s fakeSite) Ask(_ context.Context, host string, move *Move) (Report, error) {
 	if move != nil {
-		s.t.Errorf("%s was moved", node)
+		s.t.Errorf("%s was moved", host)
 	}
-	if r, ok := s.reports[node]; ok {
+	if r, ok := s.reports[host]; ok {
 		return r, nil
 	}
 	return Report{}, s.err

@@ -17,8 +17,8 @@ func reportGeneration(id string, generation uint64) Report {
 // move.
 type lateSite struct{}
 
-func (lateSite) Ask(_ context.Context, node string, move *Move) (Report, error) {
-	if node == "b" && move != nil {
+func (lateSite) Ask(_ context.Context, host string, move *Move) (Report, error) {
+	if host == "b" && move != nil {
 		return reportGeneration("x-1", 4), nil
 	}
 	return reportGeneration("x-1", 3), nil
@@ -27,7 +27,7 @@ func (lateSite) Ask(_ context.Context, node string, move *Move) (Report, error) 
 func TestNewestRecordAfterTheMoveCounts(t *testing.T) {
 	s, err := askAll(t.Context(), lateSite{}, "a")
 	must.OK(t, err)
-	must.OK(t, s.moveAll(t.Context(), lateSite{}, s.listNodes(), Move{}))
+	must.OK(t, s.moveAll(t.Context(), lateSite{}, s.listHosts(), Move{}))
 	if records, err := s.mergeRecords(false); err != nil || len(records) != 1 || records[0].Generation != 4 {
 		t.Errorf("the new witness gets %v: %v", records, err)
 	}

@@ -20,14 +20,14 @@ import (
 // aliveFor is how long after its last sign of life a host is taken to be alive.
 const aliveFor = 30 * time.Second
 
-func (a *Witness) aliveKey(node string) string { return a.cfg.Prefix + "/alive/" + node }
+func (a *Witness) aliveKey(host string) string { return a.cfg.Prefix + "/alive/" + host }
 
 // own is what this Witness has written to the registry for one host: the host's entry, and its
 // views. A view is what the host reports of one VM. An entry that has not changed is not written
 // again.
 type own struct {
 	lease int64                    // ID of the sign of life's lease; 0 = none
-	node  registry.Node            // the host's entry
+	host  registry.Node            // the host's entry
 	views map[string]registry.View // by VM
 	// by key: the revision at which the entry or view was written; a missing key must be written
 	revisions map[string]int64
@@ -35,11 +35,11 @@ type own struct {
 
 // own returns what was written for a host, and creates the entry if needed. The caller holds
 // a.register.
-func (a *Witness) own(node string) *own {
-	o := a.owns[node]
+func (a *Witness) own(host string) *own {
+	o := a.owns[host]
 	if o == nil {
 		o = &own{views: map[string]registry.View{}, revisions: map[string]int64{}}
-		a.owns[node] = o
+		a.owns[host] = o
 	}
 	return o
 }
@@ -47,7 +47,7 @@ func (a *Witness) own(node string) *own {
 // renewSignOfLife renews the host's sign of life. It also looks for entries that are no longer as
 // they were written from here, such as after colod host remove, and forgets their revisions, so
 // that they are written again.
-func (a *Witness) renewSignOfLife(ctx context.Context, node string, o *own) error {
+func (a *Witness) renewSignOfLife(ctx context.Context, host string, o *own) error {
 	type found struct {
 		alive     bool // the sign of life still had o.lease, which is renewed now
 		revisions map[string]int64
@@ -55,8 +55,8 @@ func (a *Witness) renewSignOfLife(ctx context.Context, node string, o *own) erro
 	inEtcd, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (f found, err error) {
 		// The sign of life is read with its value, because etcd 3.7 omits the lease if only keys
 		// are asked for.
-		res, err := e.kv.Txn(ctx).Then(clientv3.OpGet(a.aliveKey(node)), clientv3.OpGet(a.nodeKey(node), clientv3.WithKeysOnly()),
-			clientv3.OpGet(a.viewKey(node, ""), clientv3.WithPrefix(), clientv3.WithKeysOnly())).Commit()
+		res, err := e.kv.Txn(ctx).Then(clientv3.OpGet(a.aliveKey(host)), clientv3.OpGet(a.hostKey(host), clientv3.WithKeysOnly()),
+			clientv3.OpGet(a.viewKey(host, ""), clientv3.WithPrefix(), clientv3.WithKeysOnly())).Commit()
 		if err != nil {
 			return f, err
 		}
@@ -64,7 +64,7 @@ func (a *Witness) renewSignOfLife(ctx context.Context, node string, o *own) erro
 		for _, r := range res.Responses {
 			for _, kv := range r.GetResponseRange().GetKvs() {
 				f.revisions[string(kv.Key)] = kv.ModRevision
-				if string(kv.Key) == a.aliveKey(node) && kv.Lease != 0 && kv.Lease == o.lease {
+				if string(kv.Key) == a.aliveKey(host) && kv.Lease != 0 && kv.Lease == o.lease {
 					f.alive, err = renew(ctx, e, kv.Lease)
 				}
 			}
@@ -87,7 +87,7 @@ func (a *Witness) renewSignOfLife(ctx context.Context, node string, o *own) erro
 		return err
 	}
 	since := time.Now().UTC().Format(time.RFC3339)
-	if _, err := a.change(ctx, "report that host "+node+" is alive", clientv3.OpPut(a.aliveKey(node), since, clientv3.WithLease(clientv3.LeaseID(lease)))); err != nil {
+	if _, err := a.change(ctx, "report that host "+host+" is alive", clientv3.OpPut(a.aliveKey(host), since, clientv3.WithLease(clientv3.LeaseID(lease)))); err != nil {
 		return err
 	}
 	o.lease = lease

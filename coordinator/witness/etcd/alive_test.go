@@ -27,20 +27,20 @@ func TestRegistryDoesNotGrow(t *testing.T) {
 		n.MemFree = 1<<34 + uint64(i%7)<<20
 		v.State = []string{"protected", "checkpointing"}[i%2]
 		v.Reason = []string{"the copies agree", "payload differs"}[i%2]
-		must.OK(t, a.RegisterNode(ctx, n))
+		must.OK(t, a.RegisterHost(ctx, n))
 		must.OK(t, a.Publish(ctx, v))
 	}
-	seen := func(by *Witness) (node, view time.Time) {
+	seen := func(by *Witness) (host, view time.Time) {
 		t.Helper()
-		nodes, err := by.Nodes(ctx)
-		if err != nil || len(nodes) != 1 {
-			t.Fatalf("%+v, %v", nodes, err)
+		hosts, err := by.Hosts(ctx)
+		if err != nil || len(hosts) != 1 {
+			t.Fatalf("%+v, %v", hosts, err)
 		}
 		pairs, err := by.Pairs(ctx)
 		if err != nil || len(pairs) != 1 || len(pairs[0].Views) != 1 {
 			t.Fatalf("%+v, %v", pairs, err)
 		}
-		return nodes[0].Updated, pairs[0].Views[0].Updated
+		return hosts[0].Updated, pairs[0].Views[0].Updated
 	}
 	round(start, 0)
 	before := revision(t, a)
@@ -52,8 +52,8 @@ func TestRegistryDoesNotGrow(t *testing.T) {
 		t.Errorf("%d rounds made %d revisions", rounds, grown)
 	}
 	now := time.Now()
-	if node, view := seen(b); node.Before(now) || view.Before(now) {
-		t.Errorf("alive, and last seen at %v and %v", node, view)
+	if host, view := seen(b); host.Before(now) || view.Before(now) {
+		t.Errorf("alive, and last seen at %v and %v", host, view)
 	}
 
 	// The host dies: its lease runs out.
@@ -61,17 +61,17 @@ func TestRegistryDoesNotGrow(t *testing.T) {
 		t.Fatal(err)
 	}
 	dead := time.Now()
-	if node, view := seen(b); node.Before(now) || node.After(dead) || view.Before(now) || view.After(dead) {
-		t.Errorf("dead since %v, and last seen at %v and %v", dead, node, view)
+	if host, view := seen(b); host.Before(now) || host.After(dead) || view.Before(now) || view.After(dead) {
+		t.Errorf("dead since %v, and last seen at %v and %v", dead, host, view)
 	}
-	if node, _ := seen(c.open(t)); node.After(now) {
-		t.Errorf("who never saw it alive says %v", node)
+	if host, _ := seen(c.open(t)); host.After(now) {
+		t.Errorf("who never saw it alive says %v", host)
 	}
 	// It is back, and was forgotten meanwhile.
-	must.OK(t, b.ForgetNode(ctx, "a"))
+	must.OK(t, b.ForgetHost(ctx, "a"))
 	round(start, 0)
-	if node, view := seen(b); node.Before(dead) || view.Before(dead) {
-		t.Errorf("back, and last seen at %v and %v", node, view)
+	if host, view := seen(b); host.Before(dead) || view.Before(dead) {
+		t.Errorf("back, and last seen at %v and %v", host, view)
 	}
 }
 

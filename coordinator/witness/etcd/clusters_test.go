@@ -38,14 +38,14 @@ func twoClusters(t *testing.T, members int, sameNumber bool) *clusters {
 	}
 }
 
-// node is one host of a test, with the endpoints of etcd that it reaches.
-type node struct {
+// host is one host of a test, with the endpoints of etcd that it reaches.
+type host struct {
 	mu    sync.Mutex
 	cut   map[string]bool // ports
 	conns map[string][]net.Conn
 }
 
-func (n *node) reach(ports ...string) {
+func (n *host) reach(ports ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut = map[string]bool{"2379": true, "2389": true, "3379": true}
@@ -61,7 +61,7 @@ func (n *node) reach(ports ...string) {
 }
 
 // dial connects to an endpoint, if the host reaches it.
-func (n *node) dial(ctx context.Context, addr string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) (net.Conn, error) {
+func (n *host) dial(ctx context.Context, addr string, dial func(ctx context.Context, network, addr string) (net.Conn, error)) (net.Conn, error) {
 	_, port, _ := net.SplitHostPort(addr)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -79,7 +79,7 @@ func (n *node) dial(ctx context.Context, addr string, dial func(ctx context.Cont
 }
 
 // open opens the witness of a host whose configuration names the endpoints, in this order.
-func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string) *Witness {
+func (c *clusters) open(t *testing.T, n *host, kept string, endpoints ...string) *Witness {
 	t.Helper()
 	return c.right.open(t, func(cfg *Config) {
 		cfg.Endpoints, cfg.Kept = endpoints, witness.Kept(kept)
@@ -92,9 +92,9 @@ func (c *clusters) open(t *testing.T, n *node, kept string, endpoints ...string)
 	})
 }
 
-func claim(a *Witness, node string) func(context.Context) error {
+func claim(a *Witness, host string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := a.Swap(ctx, witness.Record{}, record("p", 1, node, ""))
+		_, err := a.Swap(ctx, witness.Record{}, record("p", 1, host, ""))
 		if errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
 			return errors.New("decided by a cluster that is not the arbiter")
 		}
@@ -109,7 +109,7 @@ func TestTwoClustersNeverDecide(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := twoClusters(t, 1, sameNumber)
 			list := []string{c.right.Endpoints()[0], c.wrong.Endpoints()[0]}
-			var na, nb node
+			var na, nb host
 			na.reach("2379")
 			nb.reach("3379")
 			a, b := c.open(t, &na, "", list...), c.open(t, &nb, "", list...)
@@ -138,7 +138,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 	wrong := c.wrong.Endpoints()[0]
 	list := append([]string{wrong}, c.right.Endpoints()...)
 	kept := filepath.Join(t.TempDir(), "arbiter")
-	var n node
+	var n host
 	n.reach("3379")
 	a := c.open(t, &n, kept, list...)
 	refusedWith(t, "only the wrong one is reached", claim(a, "a"), "more than half")
@@ -179,7 +179,7 @@ func TestMajorityOfEndpointsDecides(t *testing.T) {
 func TestClusterOfABackup(t *testing.T) {
 	c := twoClusters(t, 1, false)
 	kept := filepath.Join(t.TempDir(), "arbiter")
-	var n node
+	var n host
 	n.reach("2379", "3379")
 	a := c.open(t, &n, kept, c.right.Endpoints()...)
 	r := won(t, a, witness.Record{}, record("p", 1, "a", "b"))

@@ -23,10 +23,10 @@ func TestTwoContenders(t *testing.T) {
 	winners := map[uint64][]string{} // by generation: who was told that it has won
 	maybe := map[uint64][]string{}   // who was told that nobody knows
 	var unknown, lost, failed int
-	run := func(node string, a *Witness, rng *rand.Rand) {
+	run := func(host string, a *Witness, rng *rand.Rand) {
 		cur := witness.Record{}
 		for cur.Generation < generations {
-			next := record("p", cur.Generation+1, node, "")
+			next := record("p", cur.Generation+1, host, "")
 			limit := longEnough
 			if rng.IntN(10) == 0 {
 				limit = time.Duration(rng.Int64N(int64(4 * time.Millisecond)))
@@ -37,18 +37,18 @@ func TestTwoContenders(t *testing.T) {
 			mu.Lock()
 			switch {
 			case err == nil:
-				winners[next.Generation] = append(winners[next.Generation], node)
+				winners[next.Generation] = append(winners[next.Generation], host)
 				cur = got
 			case errors.Is(err, witness.ErrLost):
 				lost++
 				if got.Generation > next.Generation {
 					// Lost, or won and followed by the other's before the answer that came through.
-					maybe[next.Generation] = append(maybe[next.Generation], node)
+					maybe[next.Generation] = append(maybe[next.Generation], host)
 				}
 				cur = got
 			case errors.Is(err, witness.ErrUnknown):
 				unknown++
-				maybe[next.Generation] = append(maybe[next.Generation], node)
+				maybe[next.Generation] = append(maybe[next.Generation], host)
 			default:
 				failed++
 			}

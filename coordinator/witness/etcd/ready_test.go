@@ -220,7 +220,7 @@ func TestParts(t *testing.T) {
 	becomes(t, "20 of 20 days are left", parts["certificate"], "")
 	becomes(t, "renewed certificate", parts[member], "")
 
-	give := func(n *certs.Node, err error) {
+	give := func(n *certs.Host, err error) {
 		t.Helper()
 		if err == nil {
 			err = errors.Join(os.WriteFile(filepath.Join(dir, "m1", "cert.pem"), n.CertPEM, 0o600), os.WriteFile(filepath.Join(dir, "m1", "key.pem"), n.KeyPEM, 0o600))
@@ -245,7 +245,7 @@ func TestParts(t *testing.T) {
 }
 
 // yearOld is a certificate of a member that was made a year ago.
-func yearOld(ca *certs.Authority, end time.Time) (*certs.Node, error) {
+func yearOld(ca *certs.Authority, end time.Time) (*certs.Host, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -259,7 +259,7 @@ func yearOld(ca *certs.Authority, end time.Time) (*certs.Node, error) {
 		return nil, err
 	}
 	pkcs8, err := x509.MarshalPKCS8PrivateKey(key)
-	return &certs.Node{
+	return &certs.Host{
 		CertPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), KeyPEM: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8}),
 	}, err
 }

@@ -33,14 +33,14 @@ const (
 	maxList = 64 << 20
 )
 
-func (a *Witness) nodeKey(node string) string { return a.cfg.Prefix + "/nodes/" + node }
+func (a *Witness) hostKey(host string) string { return a.cfg.Prefix + "/nodes/" + host }
 
-func (a *Witness) viewKey(node, pair string) string {
-	return a.cfg.Prefix + "/views/" + node + "/" + pair
+func (a *Witness) viewKey(host, pair string) string {
+	return a.cfg.Prefix + "/views/" + host + "/" + pair
 }
 
-// RegisterNode reports that the host is alive, and writes its entry if it has changed.
-func (a *Witness) RegisterNode(ctx context.Context, n registry.Node) error {
+// RegisterHost reports that the host is alive, and writes its entry if it has changed.
+func (a *Witness) RegisterHost(ctx context.Context, n registry.Node) error {
 	op := "register host " + n.Name
 	if err := checkName("node", n.Name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -52,14 +52,14 @@ func (a *Witness) RegisterNode(ctx context.Context, n registry.Node) error {
 	if err := a.renewSignOfLife(ctx, n.Name, o); err != nil {
 		return named(op, false, err)
 	}
-	key := a.nodeKey(n.Name)
+	key := a.hostKey(n.Name)
 	// etcd still has the entry as it was written from here, and nothing in it has changed.
-	if o.revisions[key] != 0 && n.Same(o.node) {
+	if o.revisions[key] != 0 && n.Same(o.host) {
 		return nil
 	}
 	revision, err := a.write(ctx, op, key, n)
 	if err == nil {
-		o.revisions[key], o.node = revision, n
+		o.revisions[key], o.host = revision, n
 	}
 	return err
 }
@@ -128,27 +128,27 @@ func put(key string, entry any) (clientv3.Op, error) {
 	return clientv3.OpPut(key, string(value)), nil
 }
 
-// ForgetNode removes a host's entry and views.
-func (a *Witness) ForgetNode(ctx context.Context, name string) error {
+// ForgetHost removes a host's entry and views.
+func (a *Witness) ForgetHost(ctx context.Context, name string) error {
 	op := "forget host " + name
 	if err := checkName("node", name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	_, err := a.change(ctx, op, clientv3.OpDelete(a.nodeKey(name)), clientv3.OpDelete(a.aliveKey(name)), clientv3.OpDelete(a.viewKey(name, ""), clientv3.WithPrefix()),
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.hostKey(name)), clientv3.OpDelete(a.aliveKey(name)), clientv3.OpDelete(a.viewKey(name, ""), clientv3.WithPrefix()),
 		clientv3.OpDelete(a.signKey(name, ""), clientv3.WithPrefix()))
 	return err
 }
 
 // Forget removes a host's view of a VM.
-func (a *Witness) Forget(ctx context.Context, pair, node string) error {
+func (a *Witness) Forget(ctx context.Context, pair, host string) error {
 	op := "forget VM " + pair
-	if err := checkName("node", node); err != nil {
+	if err := checkName("node", host); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	if err := checkName("pair", pair); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	_, err := a.change(ctx, op, clientv3.OpDelete(a.viewKey(node, pair)))
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.viewKey(host, pair)))
 	return err
 }
 
@@ -205,26 +205,26 @@ func (a *Witness) change(ctx context.Context, op string, ops ...clientv3.Op) (re
 	return revision, named(op, false, err)
 }
 
-// Nodes lists the hosts.
-func (a *Witness) Nodes(ctx context.Context) ([]registry.Node, error) {
+// Hosts lists the hosts.
+func (a *Witness) Hosts(ctx context.Context) ([]registry.Node, error) {
 	const op = "list hosts"
-	kvs, err := a.list(ctx, a.nodeKey(""), a.aliveKey(""))
+	kvs, err := a.list(ctx, a.hostKey(""), a.aliveKey(""))
 	if err != nil {
 		return nil, named(op, false, err)
 	}
 	seen := a.seenAlive(kvs[1])
-	var nodes []registry.Node
+	var hosts []registry.Node
 	for _, kv := range kvs[0] {
 		var n registry.Node
-		name := strings.TrimPrefix(string(kv.Key), a.nodeKey(""))
+		name := strings.TrimPrefix(string(kv.Key), a.hostKey(""))
 		if err := json.Unmarshal(kv.Value, &n); err != nil || n.Name != name {
 			// The entry is another program's, or that of a newer colod. List its name at least.
 			n = registry.Node{Name: name}
 		}
 		n.Updated = lastSeen(n.Updated, seen[name])
-		nodes = append(nodes, n)
+		hosts = append(hosts, n)
 	}
-	return nodes, nil
+	return hosts, nil
 }
 
 // Pairs lists the VMs.
@@ -254,15 +254,15 @@ func (a *Witness) Pairs(ctx context.Context) ([]registry.Pair, error) {
 		}
 	}
 	for _, kv := range kvs[1] {
-		node, pair, ok := strings.Cut(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/views/"), "/")
-		if !ok || checkName("pair", pair) != nil || checkName("node", node) != nil {
+		host, pair, ok := strings.Cut(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/views/"), "/")
+		if !ok || checkName("pair", pair) != nil || checkName("node", host) != nil {
 			continue
 		}
 		var v registry.View
-		if err := json.Unmarshal(kv.Value, &v); err != nil || v.Pair != pair || v.Node != node {
-			v = registry.View{Pair: pair, Node: node, Reason: "its entry cannot be read"}
+		if err := json.Unmarshal(kv.Value, &v); err != nil || v.Pair != pair || v.Node != host {
+			v = registry.View{Pair: pair, Node: host, Reason: "its entry cannot be read"}
 		}
-		v.Updated = lastSeen(v.Updated, seen[node])
+		v.Updated = lastSeen(v.Updated, seen[host])
 		entryOf(pair).Views = append(entryOf(pair).Views, v) // in the keys' order: by host
 	}
 	var all []registry.Pair

@@ -23,7 +23,7 @@ func TestRegistry(t *testing.T) {
 	na := registry.Node{Name: "a", Address: "198.51.100.1:7420", Boot: 7, Updated: now, Domain: "rack1", QEMU: "10.0.2", Accel: []string{"kvm", "tcg"}, CPUs: 2, MemTotal: 1 << 35, Pairs: []string{"p"}}
 	nb := registry.Node{Name: "b", Address: "198.51.100.2:7420", Boot: 8, Updated: now}
 	for _, n := range []registry.Node{nb, na} {
-		must.OK(t, a.RegisterNode(ctx, n))
+		must.OK(t, a.RegisterHost(ctx, n))
 	}
 	began := time.Now()
 	// seen puts the time of writing in the place of the time at which a host was seen to be alive,
@@ -33,9 +33,9 @@ func TestRegistry(t *testing.T) {
 			*updated = now
 		}
 	}
-	nodes := func(want ...registry.Node) {
+	hosts := func(want ...registry.Node) {
 		t.Helper()
-		got, err := b.Nodes(ctx)
+		got, err := b.Hosts(ctx)
 		must.OK(t, err)
 		for i := range got {
 			seen(&got[i].Updated)
@@ -44,10 +44,10 @@ func TestRegistry(t *testing.T) {
 			t.Errorf("nodes (-want +got):\n%s", d)
 		}
 	}
-	nodes(na, nb)
+	hosts(na, nb)
 	na.MemFree, na.Running = 5, 1
-	must.OK(t, a.RegisterNode(ctx, na))
-	nodes(na, nb)
+	must.OK(t, a.RegisterHost(ctx, na))
+	hosts(na, nb)
 
 	rp := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	won(t, a, witness.Record{}, record("q", 1, "b", ""))
@@ -74,26 +74,26 @@ func TestRegistry(t *testing.T) {
 	pairs(registry.Pair{Name: "only-seen", Views: []registry.View{vo}}, registry.Pair{Name: "p", Record: rp, Views: []registry.View{va, vb}}, q)
 
 	must.OK(t, a.Forget(ctx, "p", "a"))
-	must.OK(t, a.ForgetNode(ctx, "b"))
-	nodes(na)
+	must.OK(t, a.ForgetHost(ctx, "b"))
+	hosts(na)
 	pairs(registry.Pair{Name: "p", Record: rp}, q)
 
 	// What others wrote there is shown as far as it can be.
-	c.put(t, a, a.nodeKey("z"), "?")
+	c.put(t, a, a.hostKey("z"), "?")
 	c.put(t, a, a.viewKey("a", "p"), "?")
 	c.put(t, a, a.recordKey("q"), "?")
 	c.put(t, a, a.cfg.Prefix+"/pairs/x/else", "?")
 	c.put(t, a, a.cfg.Prefix+"/views/strange", "?")
-	nodes(na, registry.Node{Name: "z"})
+	hosts(na, registry.Node{Name: "z"})
 	got, err := a.Pairs(ctx)
 	if err != nil || len(got) != 2 || len(got[0].Views) != 1 || got[0].Views[0].Reason == "" || got[1].Broken == "" {
 		t.Errorf("pairs with foreign entries: %+v, %v", got, err)
 	}
 	for name, err := range map[string]error{
-		"node": a.RegisterNode(ctx, registry.Node{Name: "a/b"}), "view": a.Publish(ctx, registry.View{Pair: "p", Node: ""}),
+		"node": a.RegisterHost(ctx, registry.Node{Name: "a/b"}), "view": a.Publish(ctx, registry.View{Pair: "p", Node: ""}),
 		"view's pair": a.Publish(ctx, registry.View{Pair: "../p", Node: "a"}), "forget": a.Forget(ctx, "p", "/"),
-		"forget's pair": a.Forget(ctx, "", "a"), "forget host": a.ForgetNode(ctx, ""),
-		"large": a.RegisterNode(ctx, registry.Node{Name: "a", CPU: strings.Repeat("x", maxEntry)}),
+		"forget's pair": a.Forget(ctx, "", "a"), "forget host": a.ForgetHost(ctx, ""),
+		"large": a.RegisterHost(ctx, registry.Node{Name: "a", CPU: strings.Repeat("x", maxEntry)}),
 	} {
 		if err == nil {
 			t.Errorf("%s: was taken", name)
@@ -145,8 +145,8 @@ func TestForgetPair(t *testing.T) {
 	_, err := a.write(ctx, "store a description", a.specKey("p"), registry.Spec{Pair: "p"})
 	must.OK(t, err)
 	won(t, a, witness.Record{}, record("p", 1, "a", ""))
-	for _, node := range []string{"a", "b"} {
-		must.OK(t, a.Publish(ctx, registry.View{Pair: "p", Node: node, State: "stopped", Since: now, Updated: now}))
+	for _, host := range []string{"a", "b"} {
+		must.OK(t, a.Publish(ctx, registry.View{Pair: "p", Node: host, State: "stopped", Since: now, Updated: now}))
 	}
 	must.OK(t, b.ForgetPair(ctx, "p"))
 	stored, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (*clientv3.GetResponse, error) {
@@ -162,7 +162,7 @@ func TestForgetPair(t *testing.T) {
 	if err := a.ForgetPair(ctx, ""); err == nil || !strings.Contains(err.Error(), "is not the name of a pair") {
 		t.Errorf("wrong name: %v", err)
 	}
-	if err := a.RegisterNode(ctx, registry.Node{Name: "a", Domain: strings.Repeat("x", maxEntry)}); err == nil || !strings.Contains(err.Error(), "at most") {
+	if err := a.RegisterHost(ctx, registry.Node{Name: "a", Domain: strings.Repeat("x", maxEntry)}); err == nil || !strings.Contains(err.Error(), "at most") {
 		t.Errorf("too large: %v", err)
 	}
 }

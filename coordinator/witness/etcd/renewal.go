@@ -15,9 +15,9 @@ import (
 
 // ReadRenewalRequest returns a number that identifies the open request for the host to renew its
 // certificates, or 0 if there is none.
-func (a *Witness) ReadRenewalRequest(ctx context.Context, node string) (int64, error) {
+func (a *Witness) ReadRenewalRequest(ctx context.Context, host string) (int64, error) {
 	request, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (int64, error) {
-		res, err := e.kv.Get(ctx, certs.RenewalKey(a.cfg.Prefix, node))
+		res, err := e.kv.Get(ctx, certs.RenewalKey(a.cfg.Prefix, host))
 		if err != nil || len(res.Kvs) == 0 || string(res.Kvs[0].Value) != certs.RenewalAsked {
 			return 0, err
 		}

@@ -21,10 +21,10 @@ func TestOpenRefuses(t *testing.T) {
 	dir := t.TempDir()
 	ca, err := certs.NewAuthority("test", 0)
 	must.OK(t, err)
-	node, err := ca.Issue("a", 0)
+	host, err := ca.Issue("a", 0)
 	must.OK(t, err)
 	file := func(name string) string { return filepath.Join(dir, name) }
-	must.OK(t, errors.Join(ca.Save(file("ca.pem"), file("ca.key")), node.Save(file("a.pem"), file("a.key")),
+	must.OK(t, errors.Join(ca.Save(file("ca.pem"), file("ca.key")), host.Save(file("a.pem"), file("a.key")),
 		os.WriteFile(file("text"), []byte("text"), 0o600)))
 	good := TLS{CA: file("ca.pem"), Cert: file("a.pem"), Key: file("a.key")}
 	one := []string{"https://198.51.100.11:2379"}
@@ -69,11 +69,11 @@ func strange(t *testing.T) TLS {
 	t.Helper()
 	stranger, err := certs.NewAuthority("stranger", 0)
 	must.OK(t, err)
-	node, err := stranger.Issue("a", 0)
+	host, err := stranger.Issue("a", 0)
 	must.OK(t, err)
 	dir := t.TempDir()
 	f := TLS{CA: filepath.Join(dir, "ca.pem"), Cert: filepath.Join(dir, "a.pem"), Key: filepath.Join(dir, "a.key")}
-	must.OK(t, errors.Join(stranger.Save(f.CA, filepath.Join(dir, "ca.key")), node.Save(f.Cert, f.Key)))
+	must.OK(t, errors.Join(stranger.Save(f.CA, filepath.Join(dir, "ca.key")), host.Save(f.Cert, f.Key)))
 	return f
 }
 

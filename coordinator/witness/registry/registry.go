@@ -81,7 +81,7 @@ type Pair struct {
 // Spec is the description of a VM, for hosts that do not have the VM in their configuration.
 type Spec struct {
 	Pair    string          `json:"pair"`
-	Node    string          `json:"node"`   // whose description it is
+	Host    string          `json:"node"`   // whose description it is
 	Config  json.RawMessage `json:"config"` // as in the configuration file (config.EncodePair)
 	Updated time.Time       `json:"updated"`
 	// SpareBridge is spare.bridge of that host, if it has one and gives the description itself.
@@ -90,20 +90,20 @@ type Spec struct {
 
 // Registry keeps the entries. Implementations are safe for use by many goroutines.
 type Registry interface {
-	// RegisterNode reports that the host is alive, and writes its entry if it has changed. Call it
+	// RegisterHost reports that the host is alive, and writes its entry if it has changed. Call it
 	// every few seconds.
-	RegisterNode(ctx context.Context, n Node) error
-	// ForgetNode removes a host's entry and its views; no error if there are none.
-	ForgetNode(ctx context.Context, name string) error
+	RegisterHost(ctx context.Context, n Node) error
+	// ForgetHost removes a host's entry and its views; no error if there are none.
+	ForgetHost(ctx context.Context, name string) error
 	// NoteLostHost keeps the hosts from replacing the authorities until a person asks for that.
 	NoteLostHost(ctx context.Context, name string) error
-	// Nodes lists the hosts, ordered by name.
-	Nodes(ctx context.Context) ([]Node, error)
+	// Hosts lists the hosts, ordered by name.
+	Hosts(ctx context.Context) ([]Node, error)
 	// Publish writes what a host sees of its VMs, where that has changed, in as few requests as it
 	// takes.
 	Publish(ctx context.Context, views ...View) error
 	// Forget removes a host's view of a VM.
-	Forget(ctx context.Context, pair, node string) error
+	Forget(ctx context.Context, pair, host string) error
 	// ForgetPair removes all hosts' views of the VM, and its description if one is stored.
 	ForgetPair(ctx context.Context, pair string) error
 	// Pairs lists the VMs that have a record or a view, ordered by name.

@@ -7,7 +7,7 @@ import (
 
 func TestSame(t *testing.T) {
 	at := time.Unix(1e9, 0)
-	node := Node{Name: "a", MemTotal: 800, MemFree: 400, Updated: at, Pairs: []string{"p"}}
+	host := Node{Name: "a", MemTotal: 800, MemFree: 400, Updated: at, Pairs: []string{"p"}}
 	for name, c := range map[string]struct {
 		change func(*Node)
 		same   bool
@@ -19,8 +19,8 @@ func TestSame(t *testing.T) {
 		"another run of colod": {func(n *Node) { n.Boot++ }, false},
 		"another pair":         {func(n *Node) { n.Pairs = []string{"p", "q"} }, false},
 	} {
-		n := node
-		if c.change(&n); n.Same(node) != c.same {
+		n := host
+		if c.change(&n); n.Same(host) != c.same {
 			t.Errorf("node, %s: %v", name, !c.same)
 		}
 	}

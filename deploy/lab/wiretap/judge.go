@@ -27,7 +27,7 @@ const (
 
 // Segment is one frame's part of a stream, as seen on one host's port.
 type Segment struct {
-	Node string    `json:"node"`
+	Host string    `json:"node"`
 	Time time.Time `json:"time"`
 	From uint64    `json:"from"` // position in the stream, from the first byte seen
 	To   uint64    `json:"to"`
@@ -45,7 +45,7 @@ type Conflict struct {
 // Reset is a TCP reset by the VM.
 type Reset struct {
 	Flow     string    `json:"flow"`
-	Node     string    `json:"node"`
+	Host     string    `json:"node"`
 	Time     time.Time `json:"time"`
 	Position int64     `json:"position"` // in the stream
 	Top      uint64    `json:"top"`      // of the stream; 0 = nothing was said
@@ -54,7 +54,7 @@ type Reset struct {
 
 // Turn is a stretch of time in which one host alone sent to the clients.
 type Turn struct {
-	Node   string    `json:"node"`
+	Host   string    `json:"node"`
 	From   time.Time `json:"from"`
 	To     time.Time `json:"to"`
 	Frames uint64    `json:"frames"`
@@ -116,11 +116,11 @@ type page struct {
 
 // Frame judges one frame of the VM that left a host. buf holds an empty virtio-net header and the
 // frame.
-func (j *Judge) Frame(node string, at time.Time, buf []byte) {
+func (j *Judge) Frame(host string, at time.Time, buf []byte) {
 	var p frame.Parsed
 	frame.Parse(buf, &p)
-	j.r.Frames[node]++
-	j.turn(node, at, &p)
+	j.r.Frames[host]++
+	j.turn(host, at, &p)
 	if p.Kind != frame.KindTCP {
 		return
 	}
@@ -136,12 +136,12 @@ func (j *Judge) Frame(node string, at time.Time, buf []byte) {
 	if p.Flags&frame.RST != 0 {
 		j.r.Resets++
 		j.r.Ended = append(j.r.Ended[max(0, len(j.r.Ended)-maxListed+1):], Reset{
-			Flow: key.String(), Node: node, Time: at, Position: f.position(p.Seq), Top: f.top, Ack: uint32(p.Ack),
+			Flow: key.String(), Host: host, Time: at, Position: f.position(p.Seq), Top: f.top, Ack: uint32(p.Ack),
 		})
 		return
 	}
 	if p.Flags&frame.SYN != 0 {
-		j.syn(f, key, node, at, &p)
+		j.syn(f, key, host, at, &p)
 		return
 	}
 	if !f.seen {
@@ -153,9 +153,9 @@ func (j *Judge) Frame(node string, at time.Time, buf []byte) {
 		j.r.Unchecked += uint64(len(payload))
 		return
 	}
-	seg := Segment{Node: node, Time: at, From: uint64(from), To: uint64(from) + uint64(len(payload))}
+	seg := Segment{Host: host, Time: at, From: uint64(from), To: uint64(from) + uint64(len(payload))}
 	if len(payload) > 0 {
-		j.r.Bytes[node] += uint64(len(payload))
+		j.r.Bytes[host] += uint64(len(payload))
 		j.data(f, key, seg, payload)
 	}
 	if p.Flags&frame.FIN != 0 {
@@ -170,8 +170,8 @@ func (j *Judge) Frame(node string, at time.Time, buf []byte) {
 }
 
 // syn begins a connection, or compares a repeated beginning.
-func (j *Judge) syn(f *flow, key frame.FlowKey, node string, at time.Time, p *frame.Parsed) {
-	seg := Segment{Node: node, Time: at}
+func (j *Judge) syn(f *flow, key frame.FlowKey, host string, at time.Time, p *frame.Parsed) {
+	seg := Segment{Host: host, Time: at}
 	answer := p.Flags&frame.ACK != 0
 	// The VM's own connection has no client's number to tell it by: one at a time, the same
 	// ports are the same one.
@@ -243,7 +243,7 @@ func (j *Judge) data(f *flow, key frame.FlowKey, seg Segment, b []byte) {
 
 // another reports whether a remembered segment of another host touches this one.
 func (f *flow) another(seg Segment) bool {
-	return slices.ContainsFunc(f.recent, func(s Segment) bool { return s.Node != seg.Node && s.From < seg.To && seg.From < s.To })
+	return slices.ContainsFunc(f.recent, func(s Segment) bool { return s.Host != seg.Host && s.From < seg.To && seg.From < s.To })
 }
 
 func (f *flow) note(seg Segment) {
@@ -268,8 +268,8 @@ func (j *Judge) conflict(f *flow, key frame.FlowKey, kind string, at uint64, seg
 }
 
 // turn notes who is heard.
-func (j *Judge) turn(node string, at time.Time, p *frame.Parsed) {
-	if n := len(j.turns); n > 0 && j.turns[n-1].Node == node {
+func (j *Judge) turn(host string, at time.Time, p *frame.Parsed) {
+	if n := len(j.turns); n > 0 && j.turns[n-1].Host == host {
 		j.turns[n-1].To = at
 		j.turns[n-1].Frames++
 		return
@@ -280,7 +280,7 @@ func (j *Judge) turn(node string, at time.Time, p *frame.Parsed) {
 	j.r.Turns++
 	key := p.Key(true)
 	what := fmt.Sprintf("%s, %d bytes", key.String(), p.End-p.Payload)
-	j.turns = append(j.turns, Turn{Node: node, From: at, To: at, Frames: 1, First: what})
+	j.turns = append(j.turns, Turn{Host: host, From: at, To: at, Frames: 1, First: what})
 }
 
 // makeRoom forgets the connection that was used least recently when there are

@@ -28,14 +28,14 @@ func tcp(flags byte, seq, ack uint32, payload string) []byte {
 }
 
 type said struct {
-	node  string
+	host  string
 	frame []byte
 }
 
 func judged(all ...said) Report {
 	j := NewJudge()
 	for i, s := range all {
-		j.Frame(s.node, time.Unix(int64(i), 0), s.frame)
+		j.Frame(s.host, time.Unix(int64(i), 0), s.frame)
 	}
 	return j.Report()
 }

@@ -48,12 +48,12 @@ func Open(ports map[string]string, mac string) (*Observer, error) {
 		return nil, fmt.Errorf("watch the switch: %w", err)
 	}
 	var indexes []int
-	for name, node := range ports {
+	for name, host := range ports {
 		i, err := net.InterfaceByName(name)
 		if err != nil {
 			return nil, fmt.Errorf("watch port %s: %w", name, err)
 		}
-		w.ports[i.Index] = node
+		w.ports[i.Index] = host
 		indexes = append(indexes, i.Index)
 	}
 	// Protocol 0: nothing is received before the filter is there.
@@ -141,8 +141,8 @@ func (w *Observer) run() {
 		}
 		at := stamp(oob[:oobn])
 		w.mu.Lock()
-		if node, ok := w.ports[ll.Ifindex]; ok {
-			w.judge.Frame(node, at, buf[:frame.VnetLen+n])
+		if host, ok := w.ports[ll.Ifindex]; ok {
+			w.judge.Frame(host, at, buf[:frame.VnetLen+n])
 		}
 		w.mu.Unlock()
 	}

@@ -52,9 +52,9 @@ func NewKeys(t testing.TB) Keys {
 	const validity = 48 * time.Hour
 	ca, err := certs.NewAuthority("test", validity)
 	must.OK(t, err)
-	node, err := ca.Issue(name, validity)
+	host, err := ca.Issue(name, validity)
 	must.OK(t, err)
-	return Keys{CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}), Cert: node.CertPEM, Key: node.KeyPEM}
+	return Keys{CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}), Cert: host.CertPEM, Key: host.KeyPEM}
 }
 
 // Config is the configuration, for either end.

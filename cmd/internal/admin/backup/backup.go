@@ -60,7 +60,7 @@ type Options struct {
 // Result is a backup that is complete.
 type Result struct {
 	Pair     string    `json:"pair"`
-	Node     string    `json:"node"`           // the host that ran the VM
+	Host     string    `json:"node"`           // the host that ran the VM
 	Time     time.Time `json:"time"`           // that the disks are of
 	Frozen   bool      `json:"frozen"`         // the VM's file systems were frozen at that time
 	Note     string    `json:"note,omitempty"` // why not
@@ -284,7 +284,7 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	if err := o.room(ctx, s, paths, source); err != nil {
 		return nil, err
 	}
-	res := &Result{Pair: s.Pair, Node: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: true,
+	res := &Result{Pair: s.Pair, Host: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: true,
 		VMID: o.vm.Identity.String()}
 	for i, d := range s.Disks {
 		if err := o.writeDisk(ctx, c, s, d, source(d), paths[i], bases[i]); err != nil {

@@ -40,7 +40,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 	if err != nil {
 		return nil, err
 	}
-	n := &night{node: st.Node, to: cfg.Backup.To, day: time.Now(), pairs: cfg.Pairs}
+	n := &night{host: st.Node, to: cfg.Backup.To, day: time.Now(), pairs: cfg.Pairs}
 	for _, p := range st.Pairs {
 		if p.Speaker == st.Node {
 			n.own = append(n.own, p.Pair)
@@ -133,7 +133,7 @@ func (r *Runner) reportUnreadSettings(ctx context.Context, cause error) {
 
 // night is one run of the nightly backup.
 type night struct {
-	node, to string
+	host, to string
 	day      time.Time
 	// own are the VMs that ran here when the run began. They stay in the run if they move away,
 	// because the other host may have had its last run of the night.
@@ -149,11 +149,11 @@ func (n *night) explainSkip(p api.PairStatus) string {
 		vm.Config = &n.pairs[at]
 	}
 	switch b := p.LastBackup; {
-	case p.StoppedOn != "" && p.StoppedOn != n.node:
+	case p.StoppedOn != "" && p.StoppedOn != n.host:
 		return "it is shut down, and host " + p.StoppedOn + " ran it last"
-	case p.Speaker != "" && p.Speaker != n.node && !slices.Contains(n.own, p.Pair):
+	case p.Speaker != "" && p.Speaker != n.host && !slices.Contains(n.own, p.Pair):
 		return "host " + p.Speaker + " runs it"
-	case b != nil && b.Error == "" && b.Node != n.node && strings.HasPrefix(b.Path, series+"/") && isSameDay(b.Time, n.day):
+	case b != nil && b.Error == "" && b.Node != n.host && strings.HasPrefix(b.Path, series+"/") && isSameDay(b.Time, n.day):
 		return "host " + b.Node + " has backed it up today"
 	case hasDay(series, vm, n.day):
 		return "it has a backup of today"

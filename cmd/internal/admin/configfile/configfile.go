@@ -23,7 +23,7 @@ import (
 // Change is the result of a change of the file. colod config add and remove print it with --json.
 type Change struct {
 	File     string           `json:"file"`
-	Node     string           `json:"node"`
+	Host     string           `json:"node"`
 	Pair     string           `json:"pair"`
 	Changed  bool             `json:"changed"`
 	Backup   string           `json:"backup,omitempty"`
@@ -88,7 +88,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	if at := slices.IndexFunc(problems, func(p preflight.Problem) bool { return p.ByQEMU }); at >= 0 {
 		return nil, config.Problems{{File: "the entry", Key: problems[at].Key, What: problems[at].What, Cure: problems[at].Cure}}
 	}
-	change := &Change{File: file, Node: was.Node, Pair: p.Name}
+	change := &Change{File: file, Host: was.Node, Pair: p.Name}
 	if !check {
 		change.Changed = true
 		if change.Backup, err = replaceFile(file, text); err == nil && slices.Contains(left, p.Name) {
@@ -191,7 +191,7 @@ func RemovePair(file, name string) (*Change, error) {
 	change := &Change{File: file, Pair: name, Changed: true}
 	change.Backup, err = replaceFile(file, text)
 	if cfg, err := config.LoadToExtend(file); err == nil {
-		change.Node = cfg.Node
+		change.Host = cfg.Node
 	}
 	return change, err
 }

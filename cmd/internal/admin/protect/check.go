@@ -41,11 +41,11 @@ func (j *Job) Check(ctx context.Context) (err error) {
 	if j.Machine, j.description, err = from.readMachine(ctx, j.Options); err != nil {
 		return exitcode.UsageError(err)
 	}
-	self, other, err := j.FindNodes(ctx)
+	self, other, err := j.FindHosts(ctx)
 	if err != nil {
 		return err
 	}
-	j.Options.DefaultNodes = []config.PairNode{vmimport.NewPairNode(self), vmimport.NewPairNode(other)}
+	j.Options.DefaultHosts = []config.PairNode{vmimport.NewPairNode(self), vmimport.NewPairNode(other)}
 	name := cmp.Or(j.Options.Name, j.Machine.Name)
 	cfg, err := site.LoadConfig(j.Options.Config)
 	if err != nil {
@@ -139,22 +139,22 @@ func (j *Job) checkHosts(ctx context.Context, there *api.SiteHost) error {
 // JudgeHosts returns the obstacles in both hosts' trials of an entry, and their notes. need is the
 // disks' data in bytes.
 func JudgeHosts(here *configfile.Change, there *api.SiteHost, need int64) (problems, notes []string) {
-	add := func(to *[]string, node, what string) {
-		*to = append(*to, "host "+node+": "+strings.TrimSuffix(what, "; "))
+	add := func(to *[]string, host, what string) {
+		*to = append(*to, "host "+host+": "+strings.TrimSuffix(what, "; "))
 	}
-	checkRoom := func(node string, free int64) {
+	checkRoom := func(host string, free int64) {
 		if free < need {
-			add(&problems, node, fmt.Sprintf("%s are free for images, and the disks need %s", usertext.FormatSize(uint64(free)), usertext.FormatSize(uint64(need))))
+			add(&problems, host, fmt.Sprintf("%s are free for images, and the disks need %s", usertext.FormatSize(uint64(free)), usertext.FormatSize(uint64(need))))
 		}
 	}
 	for _, f := range here.Findings {
 		if f.Level == doctor.Bad {
-			add(&problems, here.Node, f.What+"; "+f.Cure)
+			add(&problems, here.Host, f.What+"; "+f.Cure)
 		} else if f.Level == doctor.Note && f.Check == "fit" {
-			add(&notes, here.Node, f.What+"; "+f.Cure)
+			add(&notes, here.Host, f.What+"; "+f.Cure)
 		}
 	}
-	checkRoom(here.Node, here.Free)
+	checkRoom(here.Host, here.Free)
 	for _, c := range there.Open {
 		add(&problems, there.Node, c.Reason)
 	}
@@ -199,8 +199,8 @@ func measureCopyRate(ctx context.Context, source, dir string) int64 {
 }
 
 // addProblem records an obstacle on a host, unless what is empty.
-func (p *Plan) addProblem(node, what string) {
+func (p *Plan) addProblem(host, what string) {
 	if what != "" {
-		p.Problems = append(p.Problems, fmt.Sprintf("host %s: %s", node, what))
+		p.Problems = append(p.Problems, fmt.Sprintf("host %s: %s", host, what))
 	}
 }

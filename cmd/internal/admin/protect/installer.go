@@ -33,8 +33,8 @@ type Installer struct {
 
 	Name  string          // the VM's name
 	Entry string          // the VM's entry, as an item of the list pairs of colod.yaml
-	Other string          // the host that gets the secondary; set by FindNodes
-	Pairs []registry.Pair // of the whole cluster; set by FindNodes
+	Other string          // the host that gets the secondary; set by FindHosts
+	Pairs []registry.Pair // of the whole cluster; set by FindHosts
 
 	undo    []func(context.Context) error
 	isSent  bool      // this host may have got the entry
@@ -60,8 +60,8 @@ func (in *Installer) reportStep(name, format string, a ...any) {
 	in.Reporter.ShowStep(name, fmt.Sprintf(format, a...))
 }
 
-// FindNodes returns this host and the host that gets the secondary.
-func (in *Installer) FindNodes(ctx context.Context) (self, other *api.ClusterNode, err error) {
+// FindHosts returns this host and the host that gets the secondary.
+func (in *Installer) FindHosts(ctx context.Context) (self, other *api.ClusterNode, err error) {
 	cl, err := in.Options.Daemon.FetchCluster(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -63,7 +63,7 @@ var kem = hpke.DHKEM(ecdh.P256())
 
 // makePlan encrypts a successor of each of the authorities for the hosts of the reports.
 func makePlan(request int64, authorities authoritySet, reports map[string]report) (*plan, error) {
-	files := map[string]*certs.Node{}
+	files := map[string]*certs.Host{}
 	for folder, old := range authorities {
 		next, err := old.NewSuccessor()
 		if err != nil {
@@ -109,7 +109,7 @@ func (p *plan) open(host string, key hpke.PrivateKey) (authoritySet, error) {
 	if err != nil {
 		return nil, err
 	}
-	var files map[string]certs.Node
+	var files map[string]certs.Host
 	if err := json.Unmarshal(secret, &files); err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (p *plan) open(host string, key hpke.PrivateKey) (authoritySet, error) {
 			return nil, err
 		}
 	}
-	if next[nodesFolder] == nil {
+	if next[hostsFolder] == nil {
 		return nil, errors.New("the plan lacks the hosts' authority")
 	}
 	return next, nil

@@ -156,7 +156,7 @@ func (h *Host) backdateAuthorities() (results []Result) {
 
 // listAuthorityFiles returns where the host may hold authorities. Each has its key beside it.
 func (h *Host) listAuthorityFiles() (paths []string) {
-	for _, name := range []string{nodesFolder, etcdFolder, "."} { // "." is for a single authority, as in the lab
+	for _, name := range []string{hostsFolder, etcdFolder, "."} { // "." is for a single authority, as in the lab
 		paths = append(paths, filepath.Join(h.CADir, name, "ca.pem"))
 	}
 	return paths

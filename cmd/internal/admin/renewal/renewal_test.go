@@ -21,7 +21,7 @@ func newHost(t *testing.T, authority, certificate time.Duration) *Host {
 	t.Helper()
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
-	a, err := certs.NewAuthority(setup.NodesAuthority, authority)
+	a, err := certs.NewAuthority(setup.HostsAuthority, authority)
 	must.OK(t, err)
 	n, err := a.Issue("a", certificate)
 	must.OK(t, err)

@@ -125,7 +125,7 @@ func (h *Host) checkReplaceable() error {
 		return err
 	}
 	defer unlock()
-	_, err = h.openAuthority(nodesFolder)
+	_, err = h.openAuthority(hostsFolder)
 	return err
 }
 
@@ -198,7 +198,7 @@ func (s *site) isAuthorityDue(ctx context.Context) bool {
 		a, err := s.openAuthority(folder)
 		return err == nil && time.Until(a.Cert.NotAfter) < Margin
 	}
-	if isDue(nodesFolder) {
+	if isDue(hostsFolder) {
 		return s.checkReplaceable() == nil
 	}
 	if !isDue(etcdFolder) {
@@ -275,7 +275,7 @@ func (s *site) readBoard(ctx context.Context) (*board, error) {
 		case strings.HasPrefix(key, certs.LostHostKey(s.prefix, "")):
 			b.lostHost = strings.TrimPrefix(key, certs.LostHostKey(s.prefix, ""))
 		case key != certs.ReplacementKey(s.prefix):
-			if s.findIdentity(nodesFolder).Verify(reportPurpose, kv.Value, &r) == nil && key == s.reportKey(r.Host) {
+			if s.findIdentity(hostsFolder).Verify(reportPurpose, kv.Value, &r) == nil && key == s.reportKey(r.Host) {
 				b.reports[r.Host] = r
 			}
 		case string(kv.Value) == certs.RenewalAsked:
@@ -404,7 +404,7 @@ func collectReports(b *board, cluster *api.Cluster) (map[string]report, error) {
 		}
 	}
 	for _, host := range cluster.SiteHosts {
-		if r, ok := b.reports[host]; ok && r.Boot == findNode(cluster, host).Boot {
+		if r, ok := b.reports[host]; ok && r.Boot == findHost(cluster, host).Boot {
 			reports[host] = r
 		} else if !errors.As(missing, new(absence)) {
 			missing = explainWait(cluster, host)
@@ -413,8 +413,8 @@ func collectReports(b *board, cluster *api.Cluster) (map[string]report, error) {
 	return reports, missing
 }
 
-// findNode returns the entry of a host, which is empty if the registry lacks the host.
-func findNode(cluster *api.Cluster, host string) api.ClusterNode {
+// findHost returns the entry of a host, which is empty if the registry lacks the host.
+func findHost(cluster *api.Cluster, host string) api.ClusterNode {
 	if i := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.Name == host }); i >= 0 {
 		return cluster.Nodes[i]
 	}
@@ -422,7 +422,7 @@ func findNode(cluster *api.Cluster, host string) api.ClusterNode {
 }
 
 func explainWait(cluster *api.Cluster, host string) error {
-	if n := findNode(cluster, host); n.Linked && !n.Up || n.Name == "" {
+	if n := findHost(cluster, host); n.Linked && !n.Up || n.Name == "" {
 		return absence(fmt.Sprintf("host %[1]s is not connected. Start it, or if it is gone for good, run colod host remove %[1]s", host))
 	}
 	return fmt.Errorf("host %s has not taken its step: see journalctl -u colod-cert-renew there", host)
@@ -431,7 +431,7 @@ func explainWait(cluster *api.Cluster, host string) error {
 // takePart is advance on a host of the site that may sign.
 func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) error {
 	self := s.Config.Node
-	signer, err := s.openAuthority(nodesFolder)
+	signer, err := s.openAuthority(hostsFolder)
 	if err != nil {
 		return err
 	}
@@ -443,7 +443,7 @@ func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) err
 	if public := key.PublicKey().Bytes(); !bytes.Equal(own.Key, public) {
 		own = report{Host: self, Key: public}
 	}
-	own.Boot = findNode(cluster, self).Boot
+	own.Boot = findHost(cluster, self).Boot
 	if !reflect.DeepEqual(own, b.reports[self]) {
 		return s.publish(ctx, b, s.reportKey(self), reportPurpose, own)
 	}
@@ -455,7 +455,7 @@ func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) err
 	// After its last step, a host no longer trusts the plan's signer. Its own report then vouches.
 	var p plan
 	digest := fmt.Sprintf("%x", sha256.Sum256(b.plan))
-	err = s.findIdentity(nodesFolder).Verify(planPurpose, b.plan, &p)
+	err = s.findIdentity(hostsFolder).Verify(planPurpose, b.plan, &p)
 	isTrusted := err == nil || errors.Is(err, certs.ErrUnsigned) && own.Plan == digest
 	if !isTrusted || !p.fits(b.request, reports) {
 		return s.publishPlan(ctx, b, signer, reports)
@@ -488,7 +488,7 @@ func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) err
 	if err := s.takeStep(own.Step, next); err != nil {
 		return err
 	}
-	if !s.findIdentity(nodesFolder).IsKept(s.Config.KeptCertificate("node")) {
+	if !s.findIdentity(hostsFolder).IsKept(s.Config.KeptCertificate("node")) {
 		return fmt.Errorf("colod on host %s has not read its new certificates: see colod status there", self)
 	}
 	return s.publish(ctx, b, s.reportKey(self), reportPurpose, own)
@@ -496,7 +496,7 @@ func (s *site) takePart(ctx context.Context, b *board, cluster *api.Cluster) err
 
 // publish signs v with the authority that the host holds now, and writes it to etcd.
 func (s *site) publish(ctx context.Context, b *board, key, purpose string, v any) error {
-	signer, err := s.openAuthority(nodesFolder)
+	signer, err := s.openAuthority(hostsFolder)
 	if err != nil {
 		return err
 	}
@@ -507,12 +507,12 @@ func (s *site) publish(ctx context.Context, b *board, key, purpose string, v any
 	return s.commit(ctx, b, clientv3.OpPut(key, string(signed)))
 }
 
-func (s *site) publishPlan(ctx context.Context, b *board, nodes *certs.Authority, reports map[string]report) error {
+func (s *site) publishPlan(ctx context.Context, b *board, hosts *certs.Authority, reports map[string]report) error {
 	why, err := s.explainEtcdKept(ctx)
 	if err != nil {
 		return err
 	}
-	old := authoritySet{nodesFolder: nodes}
+	old := authoritySet{hostsFolder: hosts}
 	if why == "" {
 		if old[etcdFolder], err = s.openAuthority(etcdFolder); err != nil {
 			return err

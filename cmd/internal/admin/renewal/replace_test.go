@@ -38,9 +38,9 @@ type testSite struct {
 }
 
 func newTestSite(t *testing.T, validity time.Duration, names ...string) *testSite {
-	nodes, errNodes := certs.NewAuthority(setup.NodesAuthority, validity)
+	hosts, errHosts := certs.NewAuthority(setup.HostsAuthority, validity)
 	members, errMembers := certs.NewAuthority(setup.EtcdAuthority, validity)
-	must.OK(t, errors.Join(errNodes, errMembers))
+	must.OK(t, errors.Join(errHosts, errMembers))
 	dir, local := filepath.Join(t.TempDir(), "etcd"), lab.Local("", 1)
 	cluster, err := lab.Start(t.Context(), lab.Config{Dir: dir, Members: local, Authority: members})
 	must.OK(t, err)
@@ -51,7 +51,7 @@ func newTestSite(t *testing.T, validity time.Duration, names ...string) *testSit
 	for _, name := range names {
 		dir := t.TempDir()
 		at := func(name string) string { return filepath.Join(dir, name) }
-		for folder, a := range (authoritySet{nodesFolder: nodes, etcdFolder: members}) {
+		for folder, a := range (authoritySet{hostsFolder: hosts, etcdFolder: members}) {
 			n, errIssue := a.Issue(name, 0)
 			files, errEncode := a.Encode()
 			must.OK(t, errors.Join(errIssue, errEncode))
@@ -159,7 +159,7 @@ func (s *testSite) pass(hosts ...string) (outcome *Replacement) {
 				s.Fatalf("after a step of host %s, host %s is cut off from the witness", host, one)
 			}
 			for _, other := range s.listed {
-				if !accepts(s.hosts[one].findIdentity(nodesFolder), s.hosts[other].findIdentity(nodesFolder)) {
+				if !accepts(s.hosts[one].findIdentity(hostsFolder), s.hosts[other].findIdentity(hostsFolder)) {
 					s.Fatalf("after a step of host %s, host %s refuses host %s", host, one, other)
 				}
 			}
@@ -176,7 +176,7 @@ func (s *testSite) finish(hosts ...string) Replacement {
 }
 
 func (s *testSite) readAuthority(host string) []byte {
-	text, err := os.ReadFile(filepath.Join(s.hosts[host].CADir, nodesFolder, "ca.pem"))
+	text, err := os.ReadFile(filepath.Join(s.hosts[host].CADir, hostsFolder, "ca.pem"))
 	must.OK(s, err)
 	return text
 }
@@ -186,7 +186,7 @@ func (s *testSite) checkShutOut(host string) {
 	s.Helper()
 	h := s.hosts[host]
 	for _, other := range s.listed {
-		for _, folder := range []string{nodesFolder, etcdFolder} {
+		for _, folder := range []string{hostsFolder, etcdFolder} {
 			if accepts(s.hosts[other].findIdentity(folder), h.findIdentity(folder)) {
 				s.Errorf("host %s trusts the authority %s of the removed host %s", other, folder, host)
 			}
@@ -243,9 +243,9 @@ func TestReplacementShutsOutRemovedHosts(t *testing.T) {
 	// Renewal and colod host add work with the new authorities.
 	for _, name := range s.listed {
 		h := s.hosts[name]
-		a, err := h.openAuthority(nodesFolder)
+		a, err := h.openAuthority(hostsFolder)
 		must.OK(t, err)
-		setEnd(t, a, h.findIdentity(nodesFolder), time.Now().Add(10*day))
+		setEnd(t, a, h.findIdentity(hostsFolder), time.Now().Add(10*day))
 		if results := h.RenewDue(t.Context()); !Complete(results) || daysLeft(t, h) != 730 || h.IsShutOut(t.Context()) {
 			t.Errorf("renewal on host %s: %+v", name, results)
 		}
@@ -326,7 +326,7 @@ func TestReplacementWithPlainEtcd(t *testing.T) {
 
 	// Another client of etcd can neither report for a host, nor bring a plan.
 	inside := s.connect("a")
-	stranger, err := certs.NewAuthority(setup.NodesAuthority, 0)
+	stranger, err := certs.NewAuthority(setup.HostsAuthority, 0)
 	must.OK(t, err)
 	key, err := kem.GenerateKey()
 	must.OK(t, err)
@@ -345,7 +345,7 @@ func TestReplacementWithPlainEtcd(t *testing.T) {
 		t.Fatal("a plan was made for a forged report")
 	}
 	s.pass("b")
-	forged, err := makePlan(read().request, authoritySet{nodesFolder: stranger}, read().reports)
+	forged, err := makePlan(read().request, authoritySet{hostsFolder: stranger}, read().reports)
 	must.OK(t, err)
 	forge(inside.planKey(), planPurpose, forged)
 	before := read().plan
@@ -420,18 +420,18 @@ func TestPlanFits(t *testing.T) {
 func TestInterruptedStepIsCompleted(t *testing.T) {
 	for written := range 4 {
 		h := newHost(t, 0, 0)
-		old, err := h.openAuthority(nodesFolder)
+		old, err := h.openAuthority(hostsFolder)
 		must.OK(t, err)
 		next, err := old.NewSuccessor()
 		must.OK(t, err)
-		leaf, err := h.findIdentity(nodesFolder).ReadLeaf()
+		leaf, err := h.findIdentity(hostsFolder).ReadLeaf()
 		must.OK(t, err)
 		own, errOwn := next.Rekey(leaf)
 		authority, errAuthority := next.Encode()
 		must.OK(t, errors.Join(errOwn, errAuthority))
 		files := map[string][]byte{
 			h.Config.TLS.Cert: own.CertPEM, h.Config.TLS.Key: own.KeyPEM,
-			h.Config.TLS.CA: authority.CertPEM, filepath.Join(h.CADir, nodesFolder, "ca.key"): authority.KeyPEM,
+			h.Config.TLS.CA: authority.CertPEM, filepath.Join(h.CADir, hostsFolder, "ca.key"): authority.KeyPEM,
 		}
 		journal, err := json.Marshal(files)
 		must.OK(t, err)
@@ -440,7 +440,7 @@ func TestInterruptedStepIsCompleted(t *testing.T) {
 			must.OK(t, os.WriteFile(path, files[path], 0o600))
 		}
 		results := h.RenewDue(t.Context())
-		if now, err := h.openAuthority(nodesFolder); !Complete(results) || err != nil || !now.Cert.Equal(next.Cert) {
+		if now, err := h.openAuthority(hostsFolder); !Complete(results) || err != nil || !now.Cert.Equal(next.Cert) {
 			t.Errorf("after %d files: %+v, %v", written, results, err)
 		}
 	}

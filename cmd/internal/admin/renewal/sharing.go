@@ -19,7 +19,7 @@ func isManaged(cfg *config.Config) bool {
 
 // isOfSetup reports whether c is of an authority with the name that colod setup gives it.
 func isOfSetup(c *x509.Certificate) bool {
-	return c.Issuer.CommonName == setup.NodesAuthority || c.Issuer.CommonName == setup.EtcdAuthority
+	return c.Issuer.CommonName == setup.HostsAuthority || c.Issuer.CommonName == setup.EtcdAuthority
 }
 
 // CheckSharing says that the authorities of colod setup may be on one host only, and how to fix

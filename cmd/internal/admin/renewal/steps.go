@@ -19,7 +19,7 @@ import (
 
 // The folders in the directory of the authorities.
 const (
-	nodesFolder = "nodes"
+	hostsFolder = "nodes"
 	etcdFolder  = "etcd"
 )
 

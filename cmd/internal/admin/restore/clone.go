@@ -81,7 +81,7 @@ func (n *newPair) checkCloneNames(ctx context.Context, source string) error {
 	case !errors.As(err, new(client.UnknownVMError)):
 		return err
 	}
-	_, _, err := n.hosts.FindNodes(ctx)
+	_, _, err := n.hosts.FindHosts(ctx)
 	return err
 }
 

@@ -115,7 +115,7 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.Pair }) {
 		return fmt.Errorf("%s has the VM, but colod does not know it yet: colod reload starts its VM", n.o.Config)
 	}
-	self, other, err := n.hosts.FindNodes(ctx)
+	self, other, err := n.hosts.FindHosts(ctx)
 	if err != nil {
 		return err
 	}
@@ -130,8 +130,8 @@ func (n *newPair) describe(ctx context.Context) (err error) {
 	if n.isClone {
 		p.VM.Args = renewUUID(p.VM.Args)
 	}
-	for _, node := range []*api.ClusterNode{self, other} {
-		p.Nodes = append(p.Nodes, config.PairNode{Name: node.Name, Address: node.Address, Paths: node.Node.Paths})
+	for _, host := range []*api.ClusterNode{self, other} {
+		p.Nodes = append(p.Nodes, config.PairNode{Name: host.Name, Address: host.Address, Paths: host.Node.Paths})
 	}
 	if n.o.To, err = filepath.Abs(n.o.To); err != nil {
 		return err

@@ -24,7 +24,7 @@ import (
 type Cluster struct {
 	First   string        // name of the host that invites the others
 	Group   string        // name of all hosts on the witness: that of the host that was set up first; "" = not known
-	Nodes   *Authority    // the authority of the hosts
+	Hosts   *Authority    // the authority of the hosts
 	Members *Authority    // of etcd and its clients; nil for an etcd of others
 	Client  *Identity     // towards an etcd of others
 	Timeout time.Duration // see Grant
@@ -66,7 +66,7 @@ func (c *Cluster) Ready(endpoints []string, own func(*Grant) error) error {
 
 // Authorities is what is known of all grants before there are any.
 func (c *Cluster) Authorities() *Grant {
-	g := &Grant{Node: Identity{CA: c.Nodes.pem}}
+	g := &Grant{Host: Identity{CA: c.Hosts.pem}}
 	if c.Client != nil {
 		g.Etcd = *c.Client
 	} else {
@@ -109,7 +109,7 @@ func (c *Cluster) Give(ctx context.Context, role Role, r Request, wait func(what
 
 // host is the grant of a host that runs VMs.
 func (c *Cluster) host(name string) (*Grant, error) {
-	node, err := c.Nodes.Issue(name, nil)
+	host, err := c.Hosts.Issue(name, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (c *Cluster) host(name string) (*Grant, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Grant{First: c.First, Endpoints: c.endpoints, Node: node, Etcd: client}, nil
+	return &Grant{First: c.First, Endpoints: c.endpoints, Host: host, Etcd: client}, nil
 }
 
 // Towards is the identity of a host towards etcd.

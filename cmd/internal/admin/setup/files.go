@@ -33,15 +33,15 @@ type File struct {
 	Renewed bool
 }
 
-// Node is the part of the configuration that is a host's own.
-type Node struct {
+// LocalHost is the part of the configuration that is a host's own.
+type LocalHost struct {
 	Name, Address, Bridge string
 	Timeout               time.Duration // that its bond needs of heartbeats; 0 without one
 }
 
 // HostFiles are the files of a host that runs VMs. The configuration is the last file, because
 // without it nothing uses the others.
-func HostFiles(n Node, g *Grant) []File {
+func HostFiles(n LocalHost, g *Grant) []File {
 	var endpoints []string
 	for _, e := range g.Endpoints {
 		endpoints = append(endpoints, "'"+e+"'")
@@ -66,7 +66,7 @@ pairs: []
 		return File{filepath.Join(filepath.Dir(Config), name), data, 0o640, "root", "colod", renewed}
 	}
 	return []File{
-		file("ca.pem", g.Node.CA, false), file("node.pem", g.Node.Cert, true), file("node.key", g.Node.Key, true),
+		file("ca.pem", g.Host.CA, false), file("node.pem", g.Host.Cert, true), file("node.key", g.Host.Key, true),
 		file("etcd-ca.pem", g.Etcd.CA, false), file("etcd.pem", g.Etcd.Cert, true), file("etcd.key", g.Etcd.Key, true),
 		file(filepath.Base(Config), []byte(config), false),
 	}

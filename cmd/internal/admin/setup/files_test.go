@@ -37,7 +37,7 @@ func TestAsByHand(t *testing.T) {
 		files []File
 		last  string
 	}{
-		{HostFiles(Node{"a", "198.51.100.1", "br0", 0}, g), Config},
+		{HostFiles(LocalHost{"a", "198.51.100.1", "br0", 0}, g), Config},
 		{WitnessFiles(Request{Name: "m", Address: "198.51.100.3"}, g), "/etc/default/etcd"},
 	} {
 		f := c.files[len(c.files)-1]
@@ -60,7 +60,7 @@ func TestWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all := HostFiles(Node{"b", "198.51.100.2", "br0", 0}, &Grant{Node: id, Etcd: id})
+		all := HostFiles(LocalHost{"b", "198.51.100.2", "br0", 0}, &Grant{Host: id, Etcd: id})
 		for i := range all {
 			all[i].User, all[i].Group = "root", "root"
 		}
@@ -153,7 +153,7 @@ func TestAuthorityOnce(t *testing.T) {
 func TestOwnEtcd(t *testing.T) {
 	c := NewCluster("a")
 	var err error
-	if c.Nodes, err = MakeAuthority(t.TempDir(), "nodes"); err != nil {
+	if c.Hosts, err = MakeAuthority(t.TempDir(), "nodes"); err != nil {
 		t.Fatal(err)
 	}
 	c.Client = &Identity{CA: []byte("theirs")}
@@ -194,7 +194,7 @@ br0	00000000	010200C0	0003	0	0	0	00000000	0	0	0
 // TestUndo removes what setup has written, and nothing else. A configuration of somebody else is
 // kept with its keys.
 func TestUndo(t *testing.T) {
-	n, at := Node{"b", "198.51.100.2", "br0", 0}, []string{"https://198.51.100.3:2379"}
+	n, at := LocalHost{"b", "198.51.100.2", "br0", 0}, []string{"https://198.51.100.3:2379"}
 	for _, changed := range []bool{false, true} {
 		root := t.TempDir()
 		all := append(HostFiles(n, &Grant{Endpoints: at}), WitnessFiles(Request{Name: "m", Address: "198.51.100.3"}, &Grant{})...)
@@ -240,7 +240,7 @@ func TestUndo(t *testing.T) {
 
 // TestTimeoutForABond: a bond of this host, or of the first one, needs the longer timeout here.
 func TestTimeoutForABond(t *testing.T) {
-	for _, files := range [][]File{HostFiles(Node{Timeout: 2 * time.Second}, &Grant{}), HostFiles(Node{}, &Grant{Timeout: 2 * time.Second})} {
+	for _, files := range [][]File{HostFiles(LocalHost{Timeout: 2 * time.Second}, &Grant{}), HostFiles(LocalHost{}, &Grant{Timeout: 2 * time.Second})} {
 		if text := string(files[len(files)-1].Data); !strings.Contains(text, "\nheartbeat: {timeout: 2s}") {
 			t.Error(text)
 		}

@@ -26,7 +26,7 @@ type Request struct {
 type Grant struct {
 	First     string   `json:"first"`               // name of the first host
 	Endpoints []string `json:"endpoints,omitempty"` // of etcd
-	Node      Identity `json:"node"`                // the identity towards other hosts; a witness has none
+	Host      Identity `json:"node"`                // the identity towards other hosts; a witness has none
 	Etcd      Identity `json:"etcd"`                // towards etcd, or that of its member
 	// Port is where a witness runs etcd. It may choose another one, and the first host learns that.
 	Port int `json:"port,omitempty"`
@@ -108,7 +108,7 @@ func MakeAuthority(dir, name string) (*Authority, error) {
 
 // Issue makes the identity of a host or, with an address, of a member of etcd.
 func (a *Authority) Issue(name string, address net.IP) (Identity, error) {
-	var n *certs.Node
+	var n *certs.Host
 	var err error
 	if address != nil {
 		n, err = a.a.IssueMember(name, []net.IP{address}, 0)

@@ -36,7 +36,7 @@ func newFirst(t *testing.T, ready bool) *first {
 	dir := t.TempDir()
 	c := NewCluster("a")
 	var err error
-	if c.Nodes, err = MakeAuthority(filepath.Join(dir, "nodes"), "nodes"); err != nil {
+	if c.Hosts, err = MakeAuthority(filepath.Join(dir, "nodes"), "nodes"); err != nil {
 		t.Fatal(err)
 	}
 	if c.Members, err = MakeAuthority(filepath.Join(dir, "etcd"), "etcd"); err != nil {
@@ -137,7 +137,7 @@ func TestJoin(t *testing.T) {
 	if g.First != "a" || len(g.Endpoints) != 1 {
 		t.Errorf("%+v", g)
 	}
-	for _, id := range []Identity{g.Node, g.Etcd} {
+	for _, id := range []Identity{g.Host, g.Etcd} {
 		pair, err := tls.X509KeyPair(id.Cert, id.Key)
 		if err != nil || pair.Leaf.VerifyHostname("b") != nil || pair.Leaf.IsCA {
 			t.Errorf("certificate for %v: %v", pair.Leaf.DNSNames, err)
@@ -146,7 +146,7 @@ func TestJoin(t *testing.T) {
 			t.Error("the authority's key was sent")
 		}
 	}
-	if bytes.Equal(g.Node.CA, g.Etcd.CA) {
+	if bytes.Equal(g.Host.CA, g.Etcd.CA) {
 		t.Error("nodes and etcd have one authority")
 	}
 	w, err := f.join(t, f.code(t, Witness, time.Hour), "m", nil)
@@ -154,7 +154,7 @@ func TestJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	pair, err := tls.X509KeyPair(w.Etcd.Cert, w.Etcd.Key)
-	if err != nil || pair.Leaf.VerifyHostname("198.51.100.7") != nil || w.Node.Key != nil {
+	if err != nil || pair.Leaf.VerifyHostname("198.51.100.7") != nil || w.Host.Key != nil {
 		t.Errorf("witness: %v, %+v", err, w)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // Names of the authorities that setup makes.
 const (
-	NodesAuthority = "colod authority"
+	HostsAuthority = "colod authority"
 	EtcdAuthority  = "etcd of colod"
 )
 
@@ -30,7 +30,7 @@ var ErrOtherSetup = errors.New("belongs to another setup")
 // witness, and renew certificates.
 type Keys struct {
 	Group string   `json:"group"` // name of the hosts on the witness; "" = not known
-	Nodes Identity `json:"nodes"`
+	Hosts Identity `json:"nodes"`
 	Etcd  Identity `json:"etcd"` // empty with an etcd of others
 }
 
@@ -90,7 +90,7 @@ func LockDir(dir string, wait bool) (unlock func(), err error) {
 
 // Keys returns the authorities for another host.
 func (c *Cluster) Keys() *Keys {
-	k := &Keys{Group: c.Group, Nodes: Identity{Cert: c.Nodes.pem, Key: c.Nodes.key}}
+	k := &Keys{Group: c.Group, Hosts: Identity{Cert: c.Hosts.pem, Key: c.Hosts.key}}
 	if c.Members != nil {
 		k.Etcd = Identity{Cert: c.Members.pem, Key: c.Members.key}
 	}
@@ -103,7 +103,7 @@ func (k *Keys) Save(dir string) error {
 		return err
 	}
 	var missing []File
-	for name, id := range map[string]Identity{"nodes": k.Nodes, "etcd": k.Etcd} {
+	for name, id := range map[string]Identity{"nodes": k.Hosts, "etcd": k.Etcd} {
 		if id.Cert == nil {
 			continue
 		}

@@ -16,7 +16,7 @@ func newReadyCluster(t *testing.T) *Cluster {
 	c, dir := NewCluster("b"), t.TempDir()
 	c.Group = "a"
 	var err error
-	c.Nodes, err = MakeAuthority(filepath.Join(dir, "nodes"), NodesAuthority)
+	c.Hosts, err = MakeAuthority(filepath.Join(dir, "nodes"), HostsAuthority)
 	must.OK(t, err)
 	c.Members, err = MakeAuthority(filepath.Join(dir, "etcd"), EtcdAuthority)
 	must.OK(t, err)
@@ -61,7 +61,7 @@ func TestSaveKeys(t *testing.T) {
 	if err := newReadyCluster(t).Keys().Save(dir); err == nil || !strings.Contains(err.Error(), "another setup") {
 		t.Errorf("over other authorities: %v", err)
 	}
-	for name, want := range map[string]*Authority{"nodes": c.Nodes, "etcd": c.Members} {
+	for name, want := range map[string]*Authority{"nodes": c.Hosts, "etcd": c.Members} {
 		if a, err := OpenAuthority(filepath.Join(dir, name)); err != nil || !a.a.Key.Equal(want.a.Key) {
 			t.Errorf("%s is not the authority that was saved: %v", name, err)
 		}

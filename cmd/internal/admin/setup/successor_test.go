@@ -50,7 +50,7 @@ func TestWitnessTakesOnlyItsHostsSuccessor(t *testing.T) {
 // A machine that joins in the middle of a replacement must accept the hosts of both authorities.
 func TestNewMachineTrustsBothAuthorities(t *testing.T) {
 	dir := t.TempDir()
-	old, err := MakeAuthority(dir, NodesAuthority)
+	old, err := MakeAuthority(dir, HostsAuthority)
 	must.OK(t, err)
 	next, err := old.a.NewSuccessor()
 	must.OK(t, err)

@@ -18,7 +18,7 @@ const (
 // UndoHost removes what [HostFiles] of n has written below root. Another configuration is kept
 // under the name that it returns, with the certificates and keys: who wrote it may have made them
 // too, and have no others.
-func UndoHost(root string, n Node, endpoints []string) (kept string, err error) {
+func UndoHost(root string, n LocalHost, endpoints []string) (kept string, err error) {
 	files := HostFiles(n, &Grant{Endpoints: endpoints})
 	last := files[len(files)-1]
 	path := filepath.Join(root, last.Path)

@@ -30,13 +30,13 @@ const (
 )
 
 // onHosts lists the obstacles that the hosts themselves know.
-func onHosts(nodes []api.TrialNode) []Obstacle {
+func onHosts(hosts []api.TrialNode) []Obstacle {
 	var all []Obstacle
 	add := func(name string, bad bool, cure, what string, args ...any) {
 		all = append(all, Obstacle{Name: name, Bad: bad, What: fmt.Sprintf(what, args...), Cure: cure})
 	}
-	for i, n := range nodes {
-		with := nodes[(i+1)%len(nodes)].Node
+	for i, n := range hosts {
+		with := hosts[(i+1)%len(hosts)].Node
 		if unreachable(n) {
 			add("node", true, "Find out why that host or its colod has ended (systemctl status colod; colod host list), and repeat the trial.", "Host %s does not answer: %s.", n.Node, n.Pair.Problem)
 			continue
@@ -74,9 +74,9 @@ func onHosts(nodes []api.TrialNode) []Obstacle {
 }
 
 // onHardware are the obstacles in the two hosts' processors, bridges, bonds and firewalls.
-func onHardware(nodes []api.TrialNode) (all []Obstacle) {
-	for i, n := range nodes {
-		other := nodes[(i+1)%len(nodes)]
+func onHardware(hosts []api.TrialNode) (all []Obstacle) {
+	for i, n := range hosts {
+		other := hosts[(i+1)%len(hosts)]
 		if n.MTU > 0 && n.MTU < other.MTU {
 			all = append(all, Obstacle{"mtu", true, fmt.Sprintf("Bridge %s of host %s has an MTU of %d, and that of host %s has %d. A VM would lose its large packets.",
 				n.Bridge, n.Node, n.MTU, other.Node, other.MTU), "Give both bridges and their network cards the same MTU."})

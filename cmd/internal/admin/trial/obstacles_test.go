@@ -23,11 +23,11 @@ func TestOnNetwork(t *testing.T) {
 		"arp":         {api.TrialSight{TCPMS: 1, ARPMS: 1, Host: true}, api.TrialSight{TCPMS: 1, ARPMS: no, Host: true}},
 		"ipv6":        {api.TrialSight{TCPMS: 1, ARPMS: 1, Host: true}, api.TrialSight{TCPMS: no, ARPMS: 1, Host: true}},
 	} {
-		for active, nodes := range map[string][]api.TrialNode{
+		for active, hosts := range map[string][]api.TrialNode{
 			"b": {{Node: "a", Sight: &c.far}, {Node: "b", Sight: &c.near}},
 			"a": {{Node: "a", Sight: &c.near}, {Node: "b", Sight: &c.far}},
 		} {
-			got := onNetwork(&api.Trial{MAC: "52:54:00:01:02:03", Nodes: nodes}, active)
+			got := onNetwork(&api.Trial{MAC: "52:54:00:01:02:03", Nodes: hosts}, active)
 			if want == "" {
 				if len(got) > 0 {
 					t.Errorf("active on %s, nothing in the way: %+v", active, got)
@@ -80,13 +80,13 @@ func TestOnHosts(t *testing.T) {
 // TestCountFrom: heartbeats that were lost before the trial do not count, unless colod was
 // restarted, which counts anew.
 func TestCountFrom(t *testing.T) {
-	node := func(sent, lost uint64) []api.TrialNode {
+	host := func(sent, lost uint64) []api.TrialNode {
 		return []api.TrialNode{{Paths: []api.PeerPath{{Sent: sent, Lost: lost}}}}
 	}
 	for _, c := range []struct{ before, now, want []api.TrialNode }{
-		{node(5000, 900), node(6000, 901), node(1000, 1)},
-		{node(5000, 900), node(300, 2), node(300, 2)},
-		{nil, node(300, 2), node(300, 2)},
+		{host(5000, 900), host(6000, 901), host(1000, 1)},
+		{host(5000, 900), host(300, 2), host(300, 2)},
+		{nil, host(300, 2), host(300, 2)},
 	} {
 		countFrom(c.before, c.now)
 		if got, want := c.now[0].Paths[0], c.want[0].Paths[0]; got != want {

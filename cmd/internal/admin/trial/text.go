@@ -23,7 +23,7 @@ func (r *Report) Write(w io.Writer) {
 		fmt.Fprintf(tw, "  %s\t%s\n", what, termsafe.Line(fmt.Sprintf(format, args...)))
 	}
 	fmt.Fprintln(tw, "What this cluster does")
-	for _, n := range r.Nodes {
+	for _, n := range r.Hosts {
 		kvm := "KVM not known"
 		if n.KVM != nil {
 			kvm = map[bool]string{true: "with KVM", false: "without KVM"}[*n.KVM]

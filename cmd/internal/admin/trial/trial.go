@@ -48,7 +48,7 @@ type Report struct {
 	Figures   Figures         `json:"figures"`
 	Obstacles []Obstacle      `json:"obstacles"`
 	Steps     []Step          `json:"steps"`
-	Nodes     []api.TrialNode `json:"nodes"` // the hosts as they were when the VM was under load
+	Hosts     []api.TrialNode `json:"nodes"` // the hosts as they were when the VM was under load
 	Clients   []client.Report `json:"clients"`
 }
 
@@ -301,7 +301,7 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 		return nil, err
 	}
 	r.begun, r.before = true, t.Nodes
-	r.report.Nodes, r.report.Colod = t.Nodes, t.Nodes[0].Colod
+	r.report.Hosts, r.report.Colod = t.Nodes, t.Nodes[0].Colod
 	if !t.Full { // the daemon did not know the other host's processors
 		return nil, fmt.Errorf("host %s has not described itself yet: repeat the trial", t.Nodes[1].Node)
 	}
@@ -438,7 +438,7 @@ func (r *run) answers(ctx context.Context, active string, limit time.Duration) e
 			again++
 		}
 		if again > 2 || time.Now().After(end) {
-			r.report.Nodes = t.Nodes
+			r.report.Hosts = t.Nodes
 			r.found(append(all, onHosts(t.Nodes)...))
 			return errFound
 		}
@@ -503,7 +503,7 @@ func (r *run) load(ctx context.Context, target string) error {
 			break
 		}
 	}
-	r.report.Nodes = after.Nodes
+	r.report.Hosts = after.Nodes
 	r.measure(before, after, time.Since(began))
 	r.found(onHosts(after.Nodes))
 	return nil
@@ -580,7 +580,7 @@ func (r *run) goOn(ctx context.Context, active string) (float64, error) {
 			if t, err = r.look(ctx, true); err != nil {
 				return 0, err
 			}
-			r.report.Nodes = t.Nodes
+			r.report.Hosts = t.Nodes
 			if !r.found(append(onNetwork(t, active), onHosts(t.Nodes)...)) {
 				r.found([]Obstacle{{Name: "takeover", Bad: true, What: fmt.Sprintf("A client got no further answers within %s after the VM went to host %s.", moveLimit, active),
 					Cure: "Check the hosts' firewalls, and that the switches carry the bridges' MTU. Otherwise, please send this report to the developers of colod."}})

@@ -19,7 +19,7 @@ import (
 
 // Place is where a VM is to run: what a [Machine] does not say itself.
 type Place struct {
-	Nodes  []config.PairNode
+	Hosts  []config.PairNode
 	Bridge string   // of network cards for which the machine names none
 	Taps   []string // one for each network card
 	// The program that runs it, and its environment, if they are not the usual ones.
@@ -37,7 +37,7 @@ func (m *Machine) Describe(at Place) (string, error) {
 		line("description: %s", word(m.description))
 	}
 	line("nodes:")
-	for _, n := range at.Nodes {
+	for _, n := range at.Hosts {
 		paths := ""
 		if len(n.Paths) > 0 {
 			paths = ", paths: " + list(n.Paths)

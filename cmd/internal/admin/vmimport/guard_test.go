@@ -14,7 +14,7 @@ func TestDomainChoosesNoFileOfTheHost(t *testing.T) {
 	dir := t.TempDir()
 	must.OK(t, os.WriteFile(filepath.Join(dir, "key"), []byte("secret"), 0o600))
 	must.OK(t, os.Symlink("key", filepath.Join(dir, "link.iso")))
-	o := &Options{Config: filepath.Join(dir, "none.yaml"), To: dir, Nodes: []string{"a=192.0.2.1", "b=192.0.2.2"}, Bridge: "br0", Check: true}
+	o := &Options{Config: filepath.Join(dir, "none.yaml"), To: dir, Hosts: []string{"a=192.0.2.1", "b=192.0.2.2"}, Bridge: "br0", Check: true}
 	for want, change := range map[string][2]string{
 		`vm.initrd: "` + dir + `/key"`: {"<boot dev='hd'/>", "<kernel>/boot/vmlinuz</kernel><initrd>DIR/key</initrd>"},
 		`link.iso" is no image`:        {"seed.iso", "link.iso"},

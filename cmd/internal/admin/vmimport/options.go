@@ -38,8 +38,8 @@ type Options struct {
 	CPU           string            // for vm.cpu; empty for that of the VM, or the best of the hosts
 	NVRAM         string            // file of UEFI variables
 	Disks, CDROMs []string          // further images
-	Nodes         []string          // NAME=ADDRESS
-	DefaultNodes  []config.PairNode // used without Nodes; nil for the hosts of the first VM in Config, or else the connected hosts
+	Hosts         []string          // NAME=ADDRESS
+	DefaultHosts  []config.PairNode // used without Hosts; nil for the hosts of the first VM in Config, or else the connected hosts
 	Check         bool              // nothing will be copied, so the VM may run
 	AllowExposure bool              // accept that the VM loses a packet filter, or that a pulled cable is plugged in
 }
@@ -79,7 +79,7 @@ func (o *Options) MakeEntry(ctx context.Context, m *Machine) (string, error) {
 	m.FitHost(ctx)
 	m.CPU = cmp.Or(o.CPU, m.CPU)
 	m.hideRDRAND()
-	o.fitProcessor(ctx, m, at.Nodes)
+	o.fitProcessor(ctx, m, at.Hosts)
 	text, err := m.Describe(at)
 	if err != nil {
 		return "", exitcode.UsageError(fmt.Errorf("import %s: %w", m.Name, err))

@@ -35,21 +35,21 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 				taps = append(taps, card.Tap)
 			}
 			at.Bridge = cmp.Or(at.Bridge, p.Network.Bridge)
-			if at.Nodes == nil {
-				at.Nodes = p.Nodes
+			if at.Hosts == nil {
+				at.Hosts = p.Nodes
 			}
 		}
 		at.Bridge, at.QEMU, at.Env = cmp.Or(at.Bridge, cfg.Spare.Bridge), cfg.Spare.QEMU, cfg.Spare.Env
 	}
-	if o.DefaultNodes != nil {
-		at.Nodes = o.DefaultNodes
+	if o.DefaultHosts != nil {
+		at.Hosts = o.DefaultHosts
 	}
-	if len(o.Nodes) > 0 {
-		at.Nodes = nil
-	} else if at.Nodes == nil && cfg != nil {
-		at.Nodes = o.findConnectedNodes(ctx, cfg.Node)
+	if len(o.Hosts) > 0 {
+		at.Hosts = nil
+	} else if at.Hosts == nil && cfg != nil {
+		at.Hosts = o.findConnectedHosts(ctx, cfg.Node)
 	}
-	for _, n := range o.Nodes {
+	for _, n := range o.Hosts {
 		name, address, ok := strings.Cut(n, "=")
 		if !ok || name == "" || address == "" {
 			return at, fmt.Errorf("import: --node %s: write a host and its address, such as a=198.51.100.1", n)
@@ -57,9 +57,9 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 		if _, _, err := net.SplitHostPort(address); err != nil {
 			address = net.JoinHostPort(strings.Trim(address, "[]"), "7420")
 		}
-		at.Nodes = append(at.Nodes, config.PairNode{Name: name, Address: address})
+		at.Hosts = append(at.Hosts, config.PairNode{Name: name, Address: address})
 	}
-	if len(at.Nodes) < 2 {
+	if len(at.Hosts) < 2 {
 		return at, fmt.Errorf("import: which two hosts run the VM? %s has no VM to take them from, and colod is not connected to exactly one other host: name them, such as --node a=198.51.100.1 --node b=198.51.100.2", o.Config)
 	}
 	if err := o.assignBridges(m, &at); err != nil {
@@ -79,9 +79,9 @@ func (o *Options) choosePlace(ctx context.Context, m *Machine) (Place, error) {
 	return at, nil
 }
 
-// findConnectedNodes returns the host self and the one that is connected with it. It returns nil if
+// findConnectedHosts returns the host self and the one that is connected with it. It returns nil if
 // the daemon is not that of self, or if there is no such host, or more than one.
-func (o *Options) findConnectedNodes(ctx context.Context, self string) []config.PairNode {
+func (o *Options) findConnectedHosts(ctx context.Context, self string) []config.PairNode {
 	cl, err := o.Daemon.FetchCluster(ctx)
 	if err != nil || cl.Node != self {
 		return nil

@@ -51,7 +51,7 @@ arbiter: {etcd: {endpoints: ['https://198.51.100.3:2379']}}
 pairs:
 `
 
-var place = Place{Nodes: []config.PairNode{{Name: "a", Address: "198.51.100.1:7420"}, {Name: "b", Address: "198.51.100.2:7420"}}, Bridge: "br0", Taps: []string{"vm0", "vm1", "vm2"}}
+var place = Place{Hosts: []config.PairNode{{Name: "a", Address: "198.51.100.1:7420"}, {Name: "b", Address: "198.51.100.2:7420"}}, Bridge: "br0", Taps: []string{"vm0", "vm1", "vm2"}}
 
 func qemu(t *testing.T, program string, args ...string) {
 	t.Helper()

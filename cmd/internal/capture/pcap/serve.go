@@ -86,7 +86,7 @@ func convert(ctx context.Context, from, to string) (*capture.Converted, error) {
 		return nil, err
 	}
 	done := &capture.Converted{Pair: h.Pair, File: to}
-	w, err := NewWriter(out, fmt.Sprintf("VM %s, host %s", report.Clean(h.Pair, 64), report.Clean(h.Node, 64)))
+	w, err := NewWriter(out, fmt.Sprintf("VM %s, host %s", report.Clean(h.Pair, 64), report.Clean(h.Host, 64)))
 	if err == nil {
 		_, done.Whole, err = recording.Frames(in, func(at time.Time, fromGuest bool, ether []byte) error {
 			done.Frames++

@@ -22,15 +22,15 @@ import (
 // handMade starts the lab's VM on a host as an operator does by hand: on a tap of its own, which is
 // a port of the bridge, with a monitor of its own and the arguments that colod adopt --arguments
 // names. It returns the monitor.
-func handMade(t *testing.T, l *lab.Lab, node string, args []string) (monitor string) {
+func handMade(t *testing.T, l *lab.Lab, host string, args []string) (monitor string) {
 	t.Helper()
-	dir := filepath.Join(l.Dir(), node)
+	dir := filepath.Join(l.Dir(), host)
 	monitor = filepath.Join(dir, "hand.qmp")
 	for _, words := range [][]string{
 		{"ip", "tuntap", "add", "hand0", "mode", "tap", "vnet_hdr"},
 		{"ip", "link", "set", "hand0", "master", lab.Bridge, "up"},
 	} {
-		if out, err := l.Command(t.Context(), node, words...).CombinedOutput(); err != nil {
+		if out, err := l.Command(t.Context(), host, words...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v: %s", words, err, out)
 		}
 	}
@@ -41,7 +41,7 @@ func handMade(t *testing.T, l *lab.Lab, node string, args []string) (monitor str
 		a = strings.ReplaceAll(a, "ifname=TAP", "ifname=hand0")
 		line = append(line, strings.ReplaceAll(a, "CHARDEV", "file:"+filepath.Join(dir, "hand.console")))
 	}
-	cmd := l.Command(context.WithoutCancel(t.Context()), node, line...)
+	cmd := l.Command(context.WithoutCancel(t.Context()), host, line...)
 	if s := l.Shim(); s != "" {
 		cmd.Env = append(os.Environ(), "LD_PRELOAD="+s)
 	}
@@ -71,20 +71,20 @@ func TestAdopt(t *testing.T) {
 	l := up(t, "adopt", lab.Options{})
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("%s\n%s", l.Logs(60), readFile(filepath.Join(l.Dir(), lab.NodeA, "hand.log")))
+			t.Logf("%s\n%s", l.Logs(60), readFile(filepath.Join(l.Dir(), lab.HostA, "hand.log")))
 		}
 	})
 	ctx := t.Context()
-	on := func(node string) *api.Client { return api.NewClient(l.Socket(node)) }
+	on := func(host string) *api.Client { return api.NewClient(l.Socket(host)) }
 	name := status(t, l).Pair
-	if _, err := on(lab.NodeA).Ask(ctx, name, pair.OpStop, 0); err != nil {
+	if _, err := on(lab.HostA).Ask(ctx, name, pair.OpStop, 0); err != nil {
 		t.Fatal(err)
 	}
-	wanted, err := on(lab.NodeA).Adopt(ctx, name, api.AdoptRequest{Arguments: true})
+	wanted, err := on(lab.HostA).Adopt(ctx, name, api.AdoptRequest{Arguments: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	monitor := handMade(t, l, lab.NodeA, wanted.Arguments)
+	monitor := handMade(t, l, lab.HostA, wanted.Arguments)
 	if err := l.AwaitGuest(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -95,45 +95,45 @@ func TestAdopt(t *testing.T) {
 	}
 	check("started by hand")
 
-	looked, err := on(lab.NodeA).Adopt(ctx, name, api.AdoptRequest{Monitor: monitor, Check: true})
+	looked, err := on(lab.HostA).Adopt(ctx, name, api.AdoptRequest{Monitor: monitor, Check: true})
 	if err != nil || !looked.Fits || looked.Adopted || looked.Tap != "hand0" {
 		t.Fatalf("%+v, %v", looked, err)
 	}
 	start := time.Now()
-	got, err := on(lab.NodeA).Adopt(ctx, name, api.AdoptRequest{Monitor: monitor})
+	got, err := on(lab.HostA).Adopt(ctx, name, api.AdoptRequest{Monitor: monitor})
 	if err != nil || !got.Adopted || len(got.Misfits) > 0 {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	t.Logf("process %d adopted in %v", got.PID, time.Since(start).Round(time.Millisecond))
 	patient(t, got.PID, true)
 	check("adopted")
-	st := awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	st := awaitRoles(t, l, lab.HostA, lab.HostB)
 	if st.VM == nil || st.VM.PID != got.PID {
 		t.Fatalf("another VM than process %d is protected: %+v", got.PID, st.VM)
 	}
 	prompt(t, got.PID, true)
 	check("protected")
-	again, err := on(lab.NodeA).Adopt(ctx, name, api.AdoptRequest{Monitor: monitor})
+	again, err := on(lab.HostA).Adopt(ctx, name, api.AdoptRequest{Monitor: monitor})
 	if err == nil {
 		t.Errorf("adopted twice: %+v", again)
 	}
 
 	// Restarted, colod finds the QEMU that it never started.
-	if _, err := l.Fault(ctx, lab.RestartColod, lab.NodeA); err != nil {
+	if _, err := l.Fault(ctx, lab.RestartColod, lab.HostA); err != nil {
 		t.Fatal(err)
 	}
 	st = awaitRoles(t, l, "", "")
-	if st.Speaker == lab.NodeA && st.VM.PID != got.PID {
+	if st.Speaker == lab.HostA && st.VM.PID != got.PID {
 		t.Fatalf("after its restart colod has process %d, not %d", st.VM.PID, got.PID)
 	}
 	check("colod restarted")
 
-	if st.Speaker == lab.NodeA {
+	if st.Speaker == lab.HostA {
 		if err := syscall.Kill(got.PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		awaitPrimary(t, l, st)
-		st = awaitRoles(t, l, lab.NodeB, lab.NodeA)
+		st = awaitRoles(t, l, lab.HostB, lab.HostA)
 		patient(t, st.VM.PID, true) // again, after the haste of its takeover
 		check("its VM killed")
 	}
@@ -162,9 +162,9 @@ func TestAdopt(t *testing.T) {
 	if _, err := on(st.Speaker).Ask(ctx, name, pair.OpStart, 0); err == nil || !strings.Contains(err.Error(), "still runs the VM") {
 		t.Errorf("a second guest may be started: %v", err)
 	}
-	other := lab.NodeA
-	if st.Speaker == lab.NodeA {
-		other = lab.NodeB
+	other := lab.HostA
+	if st.Speaker == lab.HostA {
+		other = lab.HostB
 	}
 	if _, err := on(other).Ask(ctx, name, pair.OpStart, 0); err == nil || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("a second guest may be started on %s: %v", other, err)
@@ -229,10 +229,10 @@ func prompt(t *testing.T, pid int, want bool) {
 }
 
 // bare checks that nothing of colod is on a host's way to the VM.
-func bare(t *testing.T, l *lab.Lab, node string) {
+func bare(t *testing.T, l *lab.Lab, host string) {
 	t.Helper()
 	say := func(words ...string) string {
-		out, err := l.Command(t.Context(), node, words...).CombinedOutput()
+		out, err := l.Command(t.Context(), host, words...).CombinedOutput()
 		if err != nil && !slices.Contains(words, "tc") {
 			t.Fatalf("%v: %v: %s", words, err, out)
 		}

@@ -168,8 +168,8 @@ func (a *adviceLab) runScript(script string, starve time.Duration) {
 // restartDaemons lets both hosts read their configuration.
 func (a *adviceLab) restartDaemons() {
 	primary := a.protected().Speaker
-	for _, node := range []string{other(primary), primary} {
-		fault(a.t, a.Lab, lab.RestartColod, node)
+	for _, host := range []string{other(primary), primary} {
+		fault(a.t, a.Lab, lab.RestartColod, host)
 	}
 }
 

@@ -66,7 +66,7 @@ func askAgentAfterReboot(t *testing.T, isConfigured bool) {
 	if _, ok := told(); ok {
 		t.Fatal("the port's driver is loaded before the takeover: this shows nothing")
 	}
-	said, err := l.Fault(ctx, lab.KillNode, "")
+	said, err := l.Fault(ctx, lab.KillHost, "")
 	if err != nil {
 		t.Fatal(err)
 	}

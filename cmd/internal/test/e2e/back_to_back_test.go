@@ -30,7 +30,7 @@ var changingCommands = [][]string{
 func TestBackToBack(t *testing.T) {
 	besideEarly(t)
 	l := up(t, "backtob", lab.Options{Disk: "32M", Witness: "etcd", Members: 1, Timeout: 3 * time.Second, Wire: "400mbit"})
-	a, dir := &admin{t: t, l: l, values: []int{0}, hosts: l.Nodes()}, t.TempDir()
+	a, dir := &admin{t: t, l: l, values: []int{0}, hosts: l.Hosts()}, t.TempDir()
 	for n := range rounds(1, 5) {
 		a.checkWrites()
 		rng := rand.New(rand.NewPCG(seed, uint64(n)))
@@ -45,13 +45,13 @@ func TestBackToBack(t *testing.T) {
 		}
 	}
 	a.restoreProtection()
-	for _, e := range readEvents(t, l, lab.NodeA) {
+	for _, e := range readEvents(t, l, lab.HostA) {
 		if t.Log(e.Time.Format(time.TimeOnly), e.What+e.Rest); e.Level != "info" {
 			t.Errorf("a request is told as a fault: %+v", e)
 		}
 	}
 	for line, never := range map[string]string{"status": "again and again", "audit --limit 1000": " failed "} {
-		if said, _ := a.run(lab.NodeB, line); strings.Contains(said, never) {
+		if said, _ := a.run(lab.HostB, line); strings.Contains(said, never) {
 			t.Errorf("colod %s:\n%s", line, said)
 		}
 	}

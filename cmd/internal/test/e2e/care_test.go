@@ -42,20 +42,20 @@ func TestCare(t *testing.T) {
 	before := status(t, l)
 	var last string
 	var whole int64 // bytes of the first backup
-	increment := func(node, name string) *backup.Result {
+	increment := func(host, name string) *backup.Result {
 		t.Helper()
 		began, to := time.Now(), filepath.Join(dir, name)
 		args := []string{"--json"}
 		if last != "" {
 			args = append(args, "--base", last)
 		}
-		out, err := backUp(t.Context(), l, node, to+"/", args...).Output()
+		out, err := backUp(t.Context(), l, host, to+"/", args...).Output()
 		var res backup.Result
 		if err == nil {
 			err = json.Unmarshal(out, &res)
 		}
-		if err != nil || len(res.Files) != 2 || !res.Compared || res.Frozen || res.Note == "" || res.Node != status(t, l).Speaker {
-			t.Fatalf("backup asked for on node %s: %v\n%s", node, err, out)
+		if err != nil || len(res.Files) != 2 || !res.Compared || res.Frozen || res.Note == "" || res.Host != status(t, l).Speaker {
+			t.Fatalf("backup asked for on node %s: %v\n%s", host, err, out)
 		}
 		bytes := res.Files[0].Bytes + res.Files[1].Bytes
 		if last == "" {
@@ -64,24 +64,24 @@ func TestCare(t *testing.T) {
 			t.Errorf("%s, based on another one, takes %d bytes, and the whole one %d", name, bytes, whole)
 		}
 		last = to
-		t.Logf("%s, asked for on node %s: %.1f s, %d KiB read, %d KiB written", name, node, time.Since(began).Seconds(), res.Read>>10, bytes>>10)
+		t.Logf("%s, asked for on node %s: %.1f s, %d KiB read, %d KiB written", name, host, time.Since(began).Seconds(), res.Read>>10, bytes>>10)
 		return &res
 	}
-	for i, node := range []string{before.Speaker, other(before.Speaker)} {
-		res := increment(node, "backup "+strconv.Itoa(i+1))
+	for i, host := range []string{before.Speaker, other(before.Speaker)} {
+		res := increment(host, "backup "+strconv.Itoa(i+1))
 		first, second := lastLine(t, res.Files[0].Path), lastLine(t, res.Files[1].Path)
 		if second < 1 || first < second || first > second+1 {
-			t.Errorf("backup asked for on node %s: the disks are not of one instant: %d and %d", node, first, second)
+			t.Errorf("backup asked for on node %s: the disks are not of one instant: %d and %d", host, first, second)
 		}
 	}
 	if st := status(t, l); st.Speaker != before.Speaker || st.Generation != before.Generation {
 		t.Errorf("the pair has changed during the backups: %+v, before %+v", st, before)
 	}
 
-	slow := func(node, name string, happen func(cmd *exec.Cmd)) string {
+	slow := func(host, name string, happen func(cmd *exec.Cmd)) string {
 		t.Helper()
 		to := filepath.Join(dir, name) + "/"
-		cmd := backUp(t.Context(), l, node, to, "--rate", "200k")
+		cmd := backUp(t.Context(), l, host, to, "--rate", "200k")
 		var said bytes.Buffer
 		cmd.Stderr = &said
 		if err := cmd.Start(); err != nil {
@@ -122,18 +122,18 @@ func TestCare(t *testing.T) {
 	}
 	// colod removes a backup's files after the command has ended.
 	must.Come(t, "the end of the backup", func() bool { return status(t, l).Backup == nil })
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		kept, err := filepath.Glob(filepath.Join(filepath.Dir(l.MoreImage(node, 0)), "state", "disks", "*", "*kept*"))
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		kept, err := filepath.Glob(filepath.Join(filepath.Dir(l.MoreImage(host, 0)), "state", "disks", "*", "*kept*"))
 		if err != nil || len(kept) > 0 {
-			t.Errorf("left of the backups on node %s: %q, %v", node, kept, err)
+			t.Errorf("left of the backups on node %s: %q, %v", host, kept, err)
 		}
 	}
 	screens(t, l)
 }
 
 // backUp prepares colod backup on a host.
-func backUp(ctx context.Context, l *lab.Lab, node, to string, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, program, append([]string{"backup", "guest", to, "--socket", l.Socket(node)}, args...)...)
+func backUp(ctx context.Context, l *lab.Lab, host, to string, args ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, program, append([]string{"backup", "guest", to, "--socket", l.Socket(host)}, args...)...)
 }
 
 func filesIn(t *testing.T, dir string) (names []string) {

@@ -42,7 +42,7 @@ func TestRandomCommands(t *testing.T) {
 	for n := 0; a.typed < rounds(length*5, 500); n++ {
 		a.rng = rand.New(rand.NewPCG(seed, uint64(n)))
 		a.now = situations[n%len(situations)]
-		a.hosts = l.Nodes()
+		a.hosts = l.Hosts()
 		t.Logf("situation %d of seed %d: %s", n, seed, a.now.name)
 		leave := a.now.enter(a)
 		for range length {
@@ -54,7 +54,7 @@ func TestRandomCommands(t *testing.T) {
 			}
 		}
 		leave()
-		a.hosts = l.Nodes()
+		a.hosts = l.Hosts()
 		a.restoreProtection()
 	}
 	record(t, map[string]any{"commands": a.typed, "outcomes": a.counts})
@@ -122,7 +122,7 @@ type savedDisks struct {
 }
 
 func (a *admin) switchOff(host string) (on func()) {
-	fault(a.t, a.l, lab.KillNode, host)
+	fault(a.t, a.l, lab.KillHost, host)
 	a.hosts = []string{other(host)}
 	return func() { fault(a.t, a.l, lab.Heal, host) }
 }

@@ -126,8 +126,8 @@ func (b *badDisk) tell(command string, args any) {
 // fail makes every request of the disk end with EIO, or none any more.
 func (b *badDisk) fail(yes bool) {
 	b.t.Helper()
-	node := map[bool]string{false: "good", true: "bad"}[yes]
-	b.tell("blockdev-reopen", map[string]any{"options": []any{map[string]any{"driver": "raw", "node-name": "top", "file": node, "discard": "unmap"}}})
+	host := map[bool]string{false: "good", true: "bad"}[yes]
+	b.tell("blockdev-reopen", map[string]any{"options": []any{map[string]any{"driver": "raw", "node-name": "top", "file": host, "discard": "unmap"}}})
 }
 
 // stall lets no request of the disk end, nor fail, until the returned function is called.
@@ -209,9 +209,9 @@ func faultUp(t *testing.T) *faultLab {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	f := &faultLab{bad: map[string]*badDisk{}, answered: map[string]int64{}}
 	images := map[string]string{}
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		f.bad[node] = newBadDisk(t, filepath.Join(dir, node))
-		images[node] = f.bad[node].path
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		f.bad[host] = newBadDisk(t, filepath.Join(dir, host))
+		images[host] = f.bad[host].path
 	}
 	f.Lab = up(t, "fault", lab.Options{Disk: fmt.Sprint(faultDiskSize>>20, "M"), Images: images, NoRestart: true})
 	return f
@@ -241,44 +241,44 @@ func (f *faultLab) written(t *testing.T) (await func()) {
 }
 
 // awaitReason waits until a host reports a state and these words for its VM, in the status.
-func (f *faultLab) awaitReason(t *testing.T, node, state string, words ...string) string {
+func (f *faultLab) awaitReason(t *testing.T, host, state string, words ...string) string {
 	t.Helper()
 	last := ""
 	for start := time.Now(); time.Since(start) < 2*time.Minute; time.Sleep(20 * time.Millisecond) {
-		st, err := f.NodeStatus(t.Context(), node)
+		st, err := f.HostStatus(t.Context(), host)
 		if err != nil {
 			last = err.Error()
 			continue
 		}
 		last = st.State + ": " + st.Reason
 		if st.State == state && containsAll(st.Reason, words) {
-			t.Logf("node %s: %s", node, last)
+			t.Logf("node %s: %s", host, last)
 			return st.Reason
 		}
 	}
-	t.Fatalf("node %s does not say %s with %q; last: %s\n%s", node, state, words, last, f.Logs(30))
+	t.Fatalf("node %s does not say %s with %q; last: %s\n%s", host, state, words, last, f.Logs(30))
 	return ""
 }
 
 // awaitEvent waits for an event of a host's with these words, since a moment.
-func (f *faultLab) awaitEvent(t *testing.T, node string, since time.Time, words ...string) {
+func (f *faultLab) awaitEvent(t *testing.T, host string, since time.Time, words ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var seen []string
-	err := f.Events(ctx, node, func(e api.Event) bool {
+	err := f.Events(ctx, host, func(e api.Event) bool {
 		if e.Time.Before(since) || e.Routine {
 			return true
 		}
 		seen = append(seen, e.State+": "+e.Reason)
 		if containsAll(e.Reason, words) {
-			t.Logf("event of node %s: %s: %s", node, e.State, e.Reason)
+			t.Logf("event of node %s: %s: %s", host, e.State, e.Reason)
 			return false
 		}
 		return true
 	})
 	if err != nil {
-		t.Fatalf("node %s has no event with %q: %v; it has:\n%s", node, words, err, strings.Join(seen, "\n"))
+		t.Fatalf("node %s has no event with %q: %v; it has:\n%s", host, words, err, strings.Join(seen, "\n"))
 	}
 }
 
@@ -413,7 +413,7 @@ func (f *faultLab) aloneAndFull(t *testing.T, primary, secondary string) {
 	await := f.written(t)
 	f.awaitReason(t, primary, "solo", "disk 0: write of the VM's disk failed", "the VM is paused")
 	f.awaitEvent(t, primary, since, "disk 0: write of the VM's disk failed", "the VM is paused")
-	st, err := f.NodeStatus(t.Context(), primary)
+	st, err := f.HostStatus(t.Context(), primary)
 	if err != nil || st.Disks == nil || st.Disks.Fault == nil || st.Disks.Fault.Stopped == "" || !st.Disks.Fault.Write {
 		t.Errorf("status %+v, %v", st, err)
 	}
@@ -478,17 +478,17 @@ func (f *faultLab) echo() error { return f.AwaitGuest(context.Background()) }
 func (f *faultLab) judge(t *testing.T) {
 	t.Helper()
 	for _, kind := range []string{lab.KillColod, lab.KillQEMU} {
-		for _, node := range []string{lab.NodeA, lab.NodeB} {
-			fault(t, f.Lab, kind, node)
+		for _, host := range []string{lab.HostA, lab.HostB} {
+			fault(t, f.Lab, kind, host)
 		}
 	}
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		counts := onImage(t, f.DiskImage(node))
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		counts := onImage(t, f.DiskImage(host))
 		for name, want := range f.answered {
 			if got := counts["colod:"+name]; got < want {
-				t.Errorf("image of node %s: %d increments of %s, %d were answered", node, got, name, want)
+				t.Errorf("image of node %s: %d increments of %s, %d were answered", host, got, name, want)
 			}
 		}
-		t.Logf("image of node %s: clean, %v", node, counts)
+		t.Logf("image of node %s: clean, %v", host, counts)
 	}
 }

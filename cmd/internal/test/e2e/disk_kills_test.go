@@ -46,7 +46,7 @@ func killInCheckpoints(t *testing.T, mode string, rng *rand.Rand) {
 	clients := begin(t, l, working, client.Load{Kind: client.Echo, Rate: 10 << 10}, client.Load{Kind: client.Redis, Size: 1, Rate: 5})
 	ranAhead, n := 0, rounds(6, 200)
 	for round := range n {
-		kind := []string{lab.KillQEMU, lab.KillColod, lab.KillNode}[round/2%3]
+		kind := []string{lab.KillQEMU, lab.KillColod, lab.KillHost}[round/2%3]
 		before := status(t, l)
 		victim, role := before.Speaker, "primary"
 		if round%2 == 1 {
@@ -88,10 +88,10 @@ func awaitReplication(t *testing.T, l *lab.Lab) {
 
 // prepareKill returns a fault that hits at once. A host is frozen first, because its end takes a
 // while.
-func prepareKill(t *testing.T, l *lab.Lab, kind, node string) func() {
-	vm, err := l.FindQEMU(node)
+func prepareKill(t *testing.T, l *lab.Lab, kind, host string) func() {
+	vm, err := l.FindQEMU(host)
 	must.OK(t, err)
-	daemon, err := l.Daemon(node)
+	daemon, err := l.Daemon(host)
 	must.OK(t, err)
 	return func() {
 		switch kind {
@@ -102,7 +102,7 @@ func prepareKill(t *testing.T, l *lab.Lab, kind, node string) func() {
 		default:
 			must.OK(t, syscall.Kill(daemon, syscall.SIGSTOP))
 			must.OK(t, syscall.Kill(vm, syscall.SIGSTOP))
-			fault(t, l, kind, node)
+			fault(t, l, kind, host)
 		}
 	}
 }

@@ -34,12 +34,12 @@ func TestDiskResize(t *testing.T) {
 			t.Fatalf("the guest's disks have %q sectors, want %q", got, want)
 		}
 	}
-	says := func(node, text string) {
+	says := func(host, text string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := l.Events(ctx, node, func(e api.Event) bool { return !strings.Contains(e.Reason, text) }); err != nil {
-			t.Errorf("node %s does not say %q: %v", node, text, err)
+		if err := l.Events(ctx, host, func(e api.Event) bool { return !strings.Contains(e.Reason, text) }); err != nil {
+			t.Errorf("node %s does not say %q: %v", host, text, err)
 		}
 	}
 	larger := func(when string, want bool) {
@@ -55,24 +55,24 @@ func TestDiskResize(t *testing.T) {
 	has(64<<11, 32<<11)
 	before := status(t, l)
 	first := other(before.Speaker)
-	for _, node := range []string{first, before.Speaker} {
-		if err := l.ResizeDisks(node, "96M", "80M"); err != nil {
+	for _, host := range []string{first, before.Speaker} {
+		if err := l.ResizeDisks(host, "96M", "80M"); err != nil {
 			t.Fatal(err)
 		}
-		if node == first {
-			if err := l.ResizeGuest(node, "320M"); err != nil {
+		if host == first {
+			if err := l.ResizeGuest(host, "320M"); err != nil {
 				t.Fatal(err)
 			}
 		}
 		was := status(t, l)
-		fault(t, l, lab.RestartColod, node)
+		fault(t, l, lab.RestartColod, host)
 		awaitPrimary(t, l, was) // a restart is noticed a moment later
 		if err := l.AwaitState(t.Context(), "protected"); err != nil {
 			t.Fatal(err)
 		}
-		if node != before.Speaker { // one host alone does not decide
+		if host != before.Speaker { // one host alone does not decide
 			has(64<<11, 32<<11)
-			says(node, "disk 1 keeps 32M until the configurations of both hosts say 80M")
+			says(host, "disk 1 keeps 32M until the configurations of both hosts say 80M")
 		}
 	}
 	says(before.Speaker, "disk 1 of the running guest was enlarged from 32M to 80M")
@@ -134,7 +134,7 @@ func TestDiskResizeAlone(t *testing.T) {
 	if err := resize(); err == nil || !strings.Contains(err.Error(), "grow as soon as both hosts have the new size") {
 		t.Errorf("a protected guest's disk: %v", err)
 	}
-	fault(t, l, lab.KillNode, away)
+	fault(t, l, lab.KillHost, away)
 	if err := l.AwaitState(t.Context(), "solo"); err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestDiskResizeAlone(t *testing.T) {
 // resizeInterrupted: colod is killed while it has the VM paused to enlarge a disk. The next colod
 // lets the VM run, with its disk, and protects it.
 func resizeInterrupted(t *testing.T, l *lab.Lab, here, away string) {
-	fault(t, l, lab.KillNode, away)
+	fault(t, l, lab.KillHost, away)
 	if err := l.AwaitState(t.Context(), "solo"); err != nil {
 		t.Fatal(err)
 	}
@@ -193,8 +193,8 @@ func resizeInterrupted(t *testing.T, l *lab.Lab, here, away string) {
 	}
 	m.Close()
 
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		fault(t, l, lab.Heal, node)
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		fault(t, l, lab.Heal, host)
 	}
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)

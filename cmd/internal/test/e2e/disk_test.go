@@ -95,20 +95,20 @@ func TestDisk(t *testing.T) {
 	}
 	// Everything dies at once.
 	for _, kind := range []string{lab.KillColod, lab.KillQEMU} {
-		for _, node := range []string{lab.NodeA, lab.NodeB} {
-			fault(t, l, kind, node)
+		for _, host := range []string{lab.HostA, lab.HostB} {
+			fault(t, l, kind, host)
 		}
 	}
-	for _, node := range []string{lab.NodeA, lab.NodeB} {
-		counts := onImage(t, l.DiskImage(node))
+	for _, host := range []string{lab.HostA, lab.HostB} {
+		counts := onImage(t, l.DiskImage(host))
 		for name, want := range answered {
 			if got := counts["colod:"+name]; got < want {
-				t.Errorf("image of node %s: %d increments of %s, %d were answered", node, got, name, want)
+				t.Errorf("image of node %s: %d increments of %s, %d were answered", host, got, name, want)
 			}
 		}
-		t.Logf("image of node %s: clean, %v", node, counts)
-		if got := fileOn(t, l.MoreImage(node, 0), "/log"); strings.Count(got, "round ") != n {
-			t.Errorf("second image of node %s: %q, want %d rounds", node, got, n)
+		t.Logf("image of node %s: clean, %v", host, counts)
+		if got := fileOn(t, l.MoreImage(host, 0), "/log"); strings.Count(got, "round ") != n {
+			t.Errorf("second image of node %s: %q, want %d rounds", host, got, n)
 		}
 	}
 }

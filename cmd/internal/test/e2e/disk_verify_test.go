@@ -30,11 +30,11 @@ func TestDiskVerify(t *testing.T) {
 	})
 	before := status(t, l)
 	primary, secondary := before.Speaker, other(before.Speaker)
-	verify := func(node string) (v api.DisksVerified) {
+	verify := func(host string) (v api.DisksVerified) {
 		t.Helper()
-		out, errs, _ := colod(t, "disk", "verify", "--json", "--socket", l.Socket(node))
+		out, errs, _ := colod(t, "disk", "verify", "--json", "--socket", l.Socket(host))
 		if err := json.Unmarshal([]byte(out), &v); err != nil {
-			t.Fatalf("disk verify on node %s: %v: %s%s", node, err, out, errs)
+			t.Fatalf("disk verify on node %s: %v: %s%s", host, err, out, errs)
 		}
 		return v
 	}

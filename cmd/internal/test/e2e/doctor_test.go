@@ -23,7 +23,7 @@ import (
 func TestDoctorTimesTheWitness(t *testing.T) {
 	beside(t)
 	l := up(t, "doctor", lab.Options{Witness: "etcd", Members: 1})
-	path := filepath.Join(l.Dir(), lab.NodeA, "colod.yaml")
+	path := filepath.Join(l.Dir(), lab.HostA, "colod.yaml")
 	cfg, err := config.Load(path)
 	must.OK(t, err)
 	near, err := url.Parse(cfg.Arbiter.Etcd.Endpoints[0])
@@ -32,7 +32,7 @@ func TestDoctorTimesTheWitness(t *testing.T) {
 	path += ".far"
 	must.OK(t, os.WriteFile(path, []byte(strings.Replace(readFile(strings.TrimSuffix(path, ".far")), fmt.Sprintf("%q]", near), far, 1)), 0o600))
 
-	out, _ := l.Command(t.Context(), lab.NodeA, program, "doctor", "--json", "--config", path).Output() // the lab may lack other things
+	out, _ := l.Command(t.Context(), lab.HostA, program, "doctor", "--json", "--config", path).Output() // the lab may lack other things
 	var got struct{ Findings []doctor.Finding }
 	must.OK(t, json.Unmarshal(out, &got))
 	warns := func(f doctor.Finding) bool {
@@ -47,7 +47,7 @@ func TestDoctorTimesTheWitness(t *testing.T) {
 // delayServer returns an address on host a that leads to a server, and delays its answers.
 func delayServer(t *testing.T, l *lab.Lab, server string, delay time.Duration) net.Addr {
 	var door net.Listener
-	must.OK(t, l.In(lab.NodeA, func() (err error) { door, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
+	must.OK(t, l.In(lab.HostA, func() (err error) { door, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
 	t.Cleanup(func() { door.Close() })
 	go func() {
 		for {
@@ -56,7 +56,7 @@ func delayServer(t *testing.T, l *lab.Lab, server string, delay time.Duration) n
 				return
 			}
 			var to net.Conn
-			if l.In(lab.NodeA, func() (err error) { to, err = net.Dial("tcp", server); return err }) != nil {
+			if l.In(lab.HostA, func() (err error) { to, err = net.Dial("tcp", server); return err }) != nil {
 				client.Close()
 				continue
 			}

@@ -50,12 +50,12 @@ func loseUnderFileLoad(t *testing.T, l *lab.Lab, s *client.Session, i int, rando
 	now := await(working)
 	await(func(r client.Report) bool { return r.Rounds > now.Rounds && r.Last == client.FilesChanging })
 	before := status(t, l)
-	kind, node := lab.KillQEMU, before.Speaker
+	kind, host := lab.KillQEMU, before.Speaker
 	switch i % 3 {
 	case 0:
-		node = other(node)
+		host = other(host)
 	case 2:
-		kind = lab.KillNode
+		kind = lab.KillHost
 	}
 	time.Sleep(time.Duration(200+random.IntN(400)) * time.Millisecond)
 	asked := make(chan struct{})
@@ -64,10 +64,10 @@ func loseUnderFileLoad(t *testing.T, l *lab.Lab, s *client.Session, i int, rando
 		_ = l.Operate(t.Context(), before.Speaker, "checkpoint", before.Pair) // it may be cut off
 	}()
 	time.Sleep(time.Duration(random.IntN(300)) * time.Millisecond)
-	fault(t, l, kind, node)
+	fault(t, l, kind, host)
 	awaitPrimary(t, l, before)
 	<-asked
-	if kind == lab.KillNode {
+	if kind == lab.KillHost {
 		fault(t, l, lab.Heal, "")
 	}
 	if again(t, l); t.Failed() {

@@ -63,12 +63,12 @@ func TestClientsNeedNoRetransmission(t *testing.T) {
 
 	// The fault returns only when all processes have ended, which can be after the takeover.
 	before, killed := status(t, l), make(chan error, 1)
-	go func() { _, err := l.Fault(t.Context(), lab.KillNode, before.Speaker); killed <- err }()
+	go func() { _, err := l.Fault(t.Context(), lab.KillHost, before.Speaker); killed <- err }()
 	must.Come(t, "the loss of the host's cables", func() bool { return !isPluggedIn(t, l, before.Speaker) })
 	send(open, "meanwhile")
 	fresh := connect()
 	setNeighbours(t, l, neighbours, net.HardwareAddr{2, 0, 0, 0, 0, 1})
-	survivor, err := l.NodeStatus(t.Context(), other(before.Speaker))
+	survivor, err := l.HostStatus(t.Context(), other(before.Speaker))
 	must.OK(t, <-killed)
 	must.OK(t, err)
 	if survivor.Generation != before.Generation {
@@ -116,10 +116,10 @@ func setNeighbours(t *testing.T, l *lab.Lab, entries []netlink.Neigh, mac net.Ha
 }
 
 // isPluggedIn reports whether a host is on the clients' switch. The lab takes that cable out last.
-func isPluggedIn(t *testing.T, l *lab.Lab, node string) (isPlugged bool) {
+func isPluggedIn(t *testing.T, l *lab.Lab, host string) (isPlugged bool) {
 	t.Helper()
 	must.OK(t, l.In("sw", func() error {
-		port, err := netlink.LinkByName("lan-" + node)
+		port, err := netlink.LinkByName("lan-" + host)
 		isPlugged = err == nil && port.Attrs().MasterIndex != 0
 		return err
 	}))

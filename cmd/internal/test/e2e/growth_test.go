@@ -69,7 +69,7 @@ func TestNothingGrows(t *testing.T) {
 func awaitCheckpoints(t *testing.T, l *lab.Lab, first *lab.Status, n uint64) *lab.Status {
 	var count uint64
 	for moved := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		st, err := l.NodeStatus(t.Context(), first.Speaker)
+		st, err := l.HostStatus(t.Context(), first.Speaker)
 		must.OK(t, err)
 		switch {
 		case st.Generation != first.Generation:

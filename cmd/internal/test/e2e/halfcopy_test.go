@@ -16,7 +16,7 @@ import (
 // that.
 func TestDiskHalfCopyIsKept(t *testing.T) {
 	beside(t)
-	const a, b, marker = lab.NodeA, lab.NodeB, "WRITTEN-AFTER-THE-BACKUP"
+	const a, b, marker = lab.HostA, lab.HostB, "WRITTEN-AFTER-THE-BACKUP"
 	l := up(t, "halfcopy", lab.Options{Witness: "etcd", Members: 1, Disk: "32M", MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
 	awaitRoles(t, l, a, b)
 	source, target := l.MoreImage(a, 0), l.MoreImage(b, 0)
@@ -28,7 +28,7 @@ func TestDiskHalfCopyIsKept(t *testing.T) {
 	must.OK(t, l.Checkpoint(t.Context()))
 	must.Come(t, "the marker on b", func() bool { return hasMarker(target) })
 
-	fault(t, l, lab.KillNode, b)
+	fault(t, l, lab.KillHost, b)
 	awaitAlone(t, l, a)
 	inGuest(t, l, "dd if=/dev/urandom of=/dev/vdb bs=1M seek=1 count=30 conv=fsync")
 	undo, err := l.SlowWire(t.Context(), "10mbit") // the copy would take 25 s
@@ -36,7 +36,7 @@ func TestDiskHalfCopyIsKept(t *testing.T) {
 	before := readFile(target)
 	fault(t, l, lab.Heal, b)
 	awaitStatus(t, l, b, "a part of the copy", func(*lab.Status) bool { return readFile(target) != before })
-	fault(t, l, lab.KillNode, b)
+	fault(t, l, lab.KillHost, b)
 	undo()
 	if g, err := ledgerOf(l, b); err != nil || g.Copying == "" || !hasMarker(target) {
 		t.Fatalf("b has no unfinished copy with the marker: %+v, %v\n%s", g, err, l.Logs(40))

@@ -54,11 +54,11 @@ func TestDrainHost(t *testing.T) {
 
 	runRecipe(t, l, host, drain, "Moved away: guest")
 	unbroken(t, clients, "drain")
-	fault(t, l, lab.KillNode, host)
+	fault(t, l, lab.KillHost, host)
 	fault(t, l, lab.Heal, host)
 	typed(t, l, host, "status guest --json", "this host is drained") // its new daemon answers
 	typed(t, l, before.Standby, "protect guest --timeout 20s", "host "+host+" is drained")
-	if st, err := l.NodeStatus(t.Context(), host); err != nil || st.VM != nil {
+	if st, err := l.HostStatus(t.Context(), host); err != nil || st.VM != nil {
 		t.Errorf("the drained host after its reboot: %+v, %v", st, err)
 	}
 

@@ -14,22 +14,22 @@ import (
 )
 
 // awaitStatus waits until a host's own status fulfils the condition.
-func awaitStatus(t *testing.T, l *lab.Lab, node, what string, holds func(*lab.Status) bool) *lab.Status {
+func awaitStatus(t *testing.T, l *lab.Lab, host, what string, holds func(*lab.Status) bool) *lab.Status {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		st, err := l.NodeStatus(t.Context(), node)
+		st, err := l.HostStatus(t.Context(), host)
 		if err == nil && holds(st) {
 			return st
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("host %s: %s did not come: %+v, %v\n%s", node, what, st, err, l.Logs(30))
+			t.Fatalf("host %s: %s did not come: %+v, %v\n%s", host, what, st, err, l.Logs(30))
 		}
 	}
 }
 
-func awaitAlone(t *testing.T, l *lab.Lab, node string) {
+func awaitAlone(t *testing.T, l *lab.Lab, host string) {
 	t.Helper()
-	awaitStatus(t, l, node, "the VM", func(st *lab.Status) bool { return st.State == "solo" })
+	awaitStatus(t, l, host, "the VM", func(st *lab.Status) bool { return st.State == "solo" })
 	must.OK(t, l.AwaitGuest(t.Context()))
 }
 
@@ -47,39 +47,39 @@ func copyTree(t *testing.T, from, to string) {
 func TestRestoredWitness(t *testing.T) {
 	beside(t)
 	l := up(t, "oldwitness", lab.Options{Witness: "etcd", Members: 1, Disk: "32M", FileSystems: []string{"ext4"}})
-	awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	awaitRoles(t, l, lab.HostA, lab.HostB)
 	data, backup := filepath.Join(l.Dir(), "etcd", l.Members()[0], "data"), filepath.Join(t.TempDir(), "data")
 	fault(t, l, lab.StopWitness, "")
 	copyTree(t, data, backup)
 	fault(t, l, lab.StartWitness, "")
 
-	cutPower(t, l, nil, lab.NodeA)
-	awaitAlone(t, l, lab.NodeB)
+	cutPower(t, l, nil, lab.HostA)
+	awaitAlone(t, l, lab.HostB)
 	inGuest(t, l, "echo FRIDAY >/data/friday; sync")
-	cutPower(t, l, nil, lab.NodeB)
+	cutPower(t, l, nil, lab.HostB)
 	fault(t, l, lab.StopWitness, "")
 	copyTree(t, backup, data)
 	fault(t, l, lab.StartWitness, "")
 
-	fault(t, l, lab.Heal, lab.NodeA)
-	awaitStatus(t, l, lab.NodeA, "the record", func(st *lab.Status) bool {
+	fault(t, l, lab.Heal, lab.HostA)
+	awaitStatus(t, l, lab.HostA, "the record", func(st *lab.Status) bool {
 		return strings.Contains(st.Reason, "waiting for host b") || st.State == "solo"
 	})
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "shutdown", "guest", "--now")) // so a's generation is the higher one
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
-	awaitAlone(t, l, lab.NodeA)
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "start", "guest"))
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "shutdown", "guest", "--now")) // so a's generation is the higher one
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "start", "guest"))
+	awaitAlone(t, l, lab.HostA)
 	fault(t, l, lab.Heal, "")
-	for _, node := range l.Nodes() {
-		awaitStatus(t, l, node, "the warning", func(st *lab.Status) bool { return st.Disks != nil && st.Disks.Parted != "" })
+	for _, host := range l.Hosts() {
+		awaitStatus(t, l, host, "the warning", func(st *lab.Status) bool { return st.Disks != nil && st.Disks.Parted != "" })
 	}
-	awaitStatus(t, l, lab.NodeB, "its readiness", func(st *lab.Status) bool { return st.State == "standby" })
-	if err := l.Operate(t.Context(), lab.NodeA, "protect", "guest"); err == nil {
+	awaitStatus(t, l, lab.HostB, "its readiness", func(st *lab.Status) bool { return st.State == "standby" })
+	if err := l.Operate(t.Context(), lab.HostA, "protect", "guest"); err == nil {
 		t.Fatal("the VM was protected over the newer disk")
 	}
 
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "disk", "choose", "guest", lab.NodeB, "--yes"))
-	if st := awaitRoles(t, l, lab.NodeB, lab.NodeA); st.Disks.Parted != "" {
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "disk", "choose", "guest", lab.HostB, "--yes"))
+	if st := awaitRoles(t, l, lab.HostB, lab.HostA); st.Disks.Parted != "" {
 		t.Errorf("after the choice: %s", st.Disks.Parted)
 	}
 	must.OK(t, l.AwaitGuest(t.Context()))
@@ -93,34 +93,34 @@ func TestRestoredWitness(t *testing.T) {
 func TestReplacedHost(t *testing.T) {
 	beside(t)
 	l := up(t, "oldhost", lab.Options{Witness: "etcd", Members: 1, Disk: "32M"})
-	awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	awaitRoles(t, l, lab.HostA, lab.HostB)
 	inGuest(t, l, "echo JANUARY >/data/file; sync")
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "shutdown", "guest"))
-	awaitStatus(t, l, lab.NodeB, "the end", func(st *lab.Status) bool { return st.State == "stopped" && st.Speaker == "" })
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "shutdown", "guest"))
+	awaitStatus(t, l, lab.HostB, "the end", func(st *lab.Status) bool { return st.State == "stopped" && st.Speaker == "" })
 
-	dir, old := filepath.Join(l.Dir(), lab.NodeA), filepath.Join(l.Dir(), "old")
-	fault(t, l, lab.KillNode, lab.NodeA)
-	fault(t, l, lab.KillNode, lab.NodeB) // what b knows of its disks must outlast a reboot
+	dir, old := filepath.Join(l.Dir(), lab.HostA), filepath.Join(l.Dir(), "old")
+	fault(t, l, lab.KillHost, lab.HostA)
+	fault(t, l, lab.KillHost, lab.HostB) // what b knows of its disks must outlast a reboot
 	copyTree(t, dir, old)
 	must.OK(t, os.RemoveAll(filepath.Join(old, "r")))
-	must.OK(t, os.RemoveAll(l.StateDir(lab.NodeA)))
-	must.OK(t, os.Remove(l.DiskImage(lab.NodeA)))
+	must.OK(t, os.RemoveAll(l.StateDir(lab.HostA)))
+	must.OK(t, os.Remove(l.DiskImage(lab.HostA)))
 	fault(t, l, lab.Heal, "")
-	for _, node := range l.Nodes() {
-		awaitStatus(t, l, node, "the warning", func(st *lab.Status) bool { return st.Disks != nil && strings.Contains(st.Disks.OneCopy, "only host b") })
+	for _, host := range l.Hosts() {
+		awaitStatus(t, l, host, "the warning", func(st *lab.Status) bool { return st.Disks != nil && strings.Contains(st.Disks.OneCopy, "only host b") })
 	}
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "start", "guest"))
-	awaitRoles(t, l, lab.NodeB, lab.NodeA)
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "start", "guest"))
+	awaitRoles(t, l, lab.HostB, lab.HostA)
 	must.OK(t, l.AwaitGuest(t.Context()))
-	must.OK(t, l.Operate(t.Context(), lab.NodeB, "migrate", "guest"))
-	before := awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	must.OK(t, l.Operate(t.Context(), lab.HostB, "migrate", "guest"))
+	before := awaitRoles(t, l, lab.HostA, lab.HostB)
 
 	// The old machine has its own files, and the addresses of the new one, whose ports are in use.
 	// So it reaches the witness, and b.
 	config := readFile(filepath.Join(old, "colod.yaml"))
 	config = strings.ReplaceAll(strings.ReplaceAll(config, dir+"/", old+"/"), "tap: ", "tap: o")
 	must.OK(t, os.WriteFile(filepath.Join(old, "colod.yaml"), []byte(config), 0o600))
-	daemon := l.Command(t.Context(), lab.NodeA, program, "run", "--config", filepath.Join(old, "colod.yaml"))
+	daemon := l.Command(t.Context(), lab.HostA, program, "run", "--config", filepath.Join(old, "colod.yaml"))
 	must.OK(t, daemon.Start())
 	t.Cleanup(func() { _ = daemon.Wait() }) // the end of the test's context kills it
 	askOld := func(words ...string) string {

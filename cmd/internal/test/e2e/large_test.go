@@ -24,8 +24,8 @@ func TestLarge(t *testing.T) {
 		size, used, more = 40<<30, 20<<30, "1G"
 	}
 	dir := t.TempDir()
-	images := map[string]string{lab.NodeA: filepath.Join(dir, "a.raw"), lab.NodeB: filepath.Join(dir, "b.raw")}
-	fill(t, images[lab.NodeA], size, used)
+	images := map[string]string{lab.HostA: filepath.Join(dir, "a.raw"), lab.HostB: filepath.Join(dir, "b.raw")}
+	fill(t, images[lab.HostA], size, used)
 	opt := lab.Options{Cards: 4, Disk: fmt.Sprintf("%dM", size>>20), Images: images}
 	for range 7 {
 		opt.MoreDisks = append(opt.MoreDisks, lab.Disk{Size: more, Kind: "replicated"})
@@ -105,14 +105,14 @@ func fill(t *testing.T, path string, size, used int64) {
 func peaks(t *testing.T, l *lab.Lab) string {
 	t.Helper()
 	all := "memory at most:"
-	for _, node := range l.Nodes() {
-		pid, err := l.Daemon(node)
+	for _, host := range l.Hosts() {
+		pid, err := l.Daemon(host)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(readFile(fmt.Sprintf("/proc/%d/status", pid))) {
 			if kb, ok := strings.CutPrefix(line, "VmHWM:"); ok {
-				all += " " + node + " " + strings.TrimSpace(kb)
+				all += " " + host + " " + strings.TrimSpace(kb)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func TestLineTakeoversBesideRelease(t *testing.T) {
 	beside(t)
 	old := filepath.Join(t.TempDir(), "colod")
 	buildRelease(t, chooseBase(), old)
-	opt := lab.Options{Witness: "etcd", Releases: map[string]string{lab.NodeB: old}}
+	opt := lab.Options{Witness: "etcd", Releases: map[string]string{lab.HostB: old}}
 	runLineTakeovers(t, upRouter(t, "lineold", opt), rounds(2, 20))
 }
 
@@ -43,7 +43,7 @@ func runLineTakeovers(t *testing.T, l *lab.Lab, count int) {
 	for round := range count {
 		// The hosts take turns, so eight rounds give each one both faults, with and without holes.
 		hasHoles := []bool{true, true, false, false}[round%4]
-		kind := []string{lab.KillQEMU, lab.KillNode, lab.KillNode, lab.KillQEMU, lab.KillNode, lab.KillQEMU, lab.KillQEMU, lab.KillNode}[round%8]
+		kind := []string{lab.KillQEMU, lab.KillHost, lab.KillHost, lab.KillQEMU, lab.KillHost, lab.KillQEMU, lab.KillQEMU, lab.KillHost}[round%8]
 		text := takeoverLines[round%len(takeoverLines)]
 		began := time.Now()
 		takeOverOnLine(t, l, text, seed+uint64(round), kind, hasHoles)
@@ -87,7 +87,7 @@ func takeOverOnLine(t *testing.T, l *lab.Lab, text string, lineSeed uint64, kind
 	if after, _ := awaitPrimary(t, l, before); after.Speaker == before.Speaker {
 		t.Fatalf("host %s is still the primary: %s", after.Speaker, after.Reason)
 	}
-	if kind == lab.KillNode {
+	if kind == lab.KillHost {
 		fault(t, l, lab.Heal, before.Speaker)
 	}
 	awaitMoreBytes(t, transfers, 128<<10)

@@ -89,9 +89,9 @@ func TestLineLosses(t *testing.T) {
 		spec := transfer.Spec{Kind: transfer.Routed, Rate: 15e6 / 8}
 		countCheckpoints := func(settings string) (uint64, line.Counts) {
 			must.OK(t, l.Checkpoint(t.Context())) // both transfers begin without changed memory
-			before := awaitRoles(t, l, lab.NodeA, lab.NodeB)
+			before := awaitRoles(t, l, lab.HostA, lab.HostB)
 			counts := sendOverLine(t, l, settings, spec, 6<<20)
-			after := awaitRoles(t, l, lab.NodeA, lab.NodeB)
+			after := awaitRoles(t, l, lab.HostA, lab.HostB)
 			if after.Generation != before.Generation {
 				t.Fatalf("the VM has lost its protection in between: %s", after.Reason)
 			}

@@ -79,13 +79,13 @@ func (f *life) note(format string, args ...any) {
 
 // live causes one to three troubles, with operators between them, and repairs them in any order.
 func (f *life) live() {
-	hosts := slices.Clone(f.l.Nodes())
+	hosts := slices.Clone(f.l.Hosts())
 	if f.rng.IntN(4) == 0 {
 		// Only now, as both hosts have the VM's data, may one of them lose its own data.
-		node := hosts[f.rng.IntN(len(hosts))]
-		f.note("%s loses power and its disk", node)
-		fault(f.t, f.l, lab.KillNode, node)
-		newDisk(f.t, f.l, node)
+		host := hosts[f.rng.IntN(len(hosts))]
+		f.note("%s loses power and its disk", host)
+		fault(f.t, f.l, lab.KillHost, host)
+		newDisk(f.t, f.l, host)
 	}
 	for range 1 + f.rng.IntN(3) {
 		f.trouble(hosts[f.rng.IntN(len(hosts))])
@@ -97,9 +97,9 @@ func (f *life) live() {
 	}
 	f.wait()
 	f.rng.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-	for _, node := range hosts {
-		fault(f.t, f.l, lab.Heal, node)
-		f.note("%s is repaired", node)
+	for _, host := range hosts {
+		fault(f.t, f.l, lab.Heal, host)
+		f.note("%s is repaired", host)
 		f.wait()
 	}
 	fault(f.t, f.l, lab.Heal, "") // etcd too
@@ -111,31 +111,31 @@ func (f *life) live() {
 func (f *life) want() {
 	f.silent++
 	if f.off {
-		f.operator(f.l.Nodes()[0], "start")
+		f.operator(f.l.Hosts()[0], "start")
 	}
 	if f.silent > 40 {
-		f.operator(f.l.Nodes()[f.silent%2], "start --force --yes")
+		f.operator(f.l.Hosts()[f.silent%2], "start --force --yes")
 	}
 }
 
 func (f *life) wait() { time.Sleep(time.Duration(f.rng.IntN(4000)) * time.Millisecond) }
 
-func (f *life) trouble(node string) {
+func (f *life) trouble(host string) {
 	kinds := []string{"power", "power of both", "bridge", lab.KillQEMU, lab.KillColod, lab.RestartColod, lab.Partition, lab.Isolate, lab.CutLAN, lab.CutWitness, lab.StopWitness}
 	kind := kinds[f.rng.IntN(len(kinds))]
-	f.note("%s at %s", kind, node)
+	f.note("%s at %s", kind, host)
 	switch kind {
 	case "power":
-		fault(f.t, f.l, lab.KillNode, node)
+		fault(f.t, f.l, lab.KillHost, host)
 	case "power of both":
-		powerOff(f.t, f.l, f.l.Nodes())
+		powerOff(f.t, f.l, f.l.Hosts())
 	case "bridge":
 		remake := "ip link del br0; ip link add br0 type bridge mcast_snooping 0 forward_delay 0; ip link set lan0 master br0; ip link set br0 up"
-		if out, err := f.l.Command(f.t.Context(), node, "sh", "-c", remake).CombinedOutput(); err != nil {
-			f.t.Fatalf("make the bridge of %s again: %v: %s", node, err, out)
+		if out, err := f.l.Command(f.t.Context(), host, "sh", "-c", remake).CombinedOutput(); err != nil {
+			f.t.Fatalf("make the bridge of %s again: %v: %s", host, err, out)
 		}
 	case lab.KillQEMU, lab.KillColod, lab.RestartColod:
-		if _, err := f.l.Fault(f.t.Context(), kind, node); err != nil {
+		if _, err := f.l.Fault(f.t.Context(), kind, host); err != nil {
 			f.note("there was none")
 		}
 	case lab.Partition:
@@ -146,17 +146,17 @@ func (f *life) trouble(node string) {
 			f.note("it was stopped")
 		}
 	default:
-		fault(f.t, f.l, kind, node)
+		fault(f.t, f.l, kind, host)
 	}
 }
 
 // operator types a command. It may be refused or fail, and never does harm.
-func (f *life) operator(node, words string) {
+func (f *life) operator(host, words string) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 20*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, program, append(strings.Fields(words), "guest", "--socket", f.l.Socket(node))...).CombinedOutput()
+	out, err := exec.CommandContext(ctx, program, append(strings.Fields(words), "guest", "--socket", f.l.Socket(host))...).CombinedOutput()
 	f.off = f.off || words == "shutdown"
-	f.note("%s is typed on %s (%s)", words, node, strings.TrimSpace(strings.Split(string(out)+fmt.Sprint(err), "\n")[0]))
+	f.note("%s is typed on %s (%s)", words, host, strings.TrimSpace(strings.Split(string(out)+fmt.Sprint(err), "\n")[0]))
 }
 
 // saving is a client whose numbers the VM's redis saves on the disk before it answers.

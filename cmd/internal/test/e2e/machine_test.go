@@ -30,8 +30,8 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 		}
 	}
 	setMTU := func(mtu string) {
-		for _, node := range l.Nodes() {
-			run(node, "ip", "link", "set", "lan0", "mtu", mtu)
+		for _, host := range l.Hosts() {
+			run(host, "ip", "link", "set", "lan0", "mtu", mtu)
 		}
 	}
 	check := func(when string) {
@@ -39,12 +39,12 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 		must.OK(t, l.AwaitGuest(ctx))
 		must.OK(t, l.AwaitState(ctx, "protected"))
 		run(lab.Client, "curl", "-sSf", "-m", "60", "-o", "/dev/null", "http://"+image.GuestIPv4+"/static/100000")
-		for _, node := range l.Nodes() {
-			pid, err := l.FindQEMU(node)
+		for _, host := range l.Hosts() {
+			pid, err := l.FindQEMU(host)
 			must.OK(t, err)
 			got := hardware.ReadTraits(strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00"))
 			if !got.NoVAPIC || !slices.Equal(slices.Collect(maps.Values(got.MTUs)), []uint16{1400}) {
-				t.Errorf("%s, the copy on %s has %+v", when, node, got)
+				t.Errorf("%s, the copy on %s has %+v", when, host, got)
 			}
 		}
 	}
@@ -60,16 +60,16 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 	check("after a move")
 
 	// The former primary's host has the secondary now.
-	for _, node := range l.Nodes() {
-		pid, err := l.FindQEMU(node)
+	for _, host := range l.Hosts() {
+		pid, err := l.FindQEMU(host)
 		must.OK(t, err)
-		if score := readFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid)); strings.HasPrefix(score, "1000") != (node == st.Speaker) {
-			t.Errorf("the OOM score on %s is %s", node, score)
+		if score := readFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid)); strings.HasPrefix(score, "1000") != (host == st.Speaker) {
+			t.Errorf("the OOM score on %s is %s", host, score)
 		}
 	}
 	run(st.Speaker, "ip", "link", "set", "lan0", "mtu", "1300")
 	must.Come(t, "a word of the small MTU", func() bool {
-		now, err := l.NodeStatus(ctx, st.Speaker)
+		now, err := l.HostStatus(ctx, st.Speaker)
 		return err == nil && strings.Contains(now.Unreachable, "is 1300, and the VM uses 1400")
 	})
 }

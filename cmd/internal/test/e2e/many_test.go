@@ -22,9 +22,9 @@ func awaitAll(t *testing.T, l *lab.Lab) map[string]lab.Status {
 	return all
 }
 
-func runOnHost(t *testing.T, l *lab.Lab, node string, args ...string) string {
+func runOnHost(t *testing.T, l *lab.Lab, host string, args ...string) string {
 	t.Helper()
-	out, err := l.Command(t.Context(), node, append([]string{program, "--socket", l.Socket(node)}, args...)...).CombinedOutput()
+	out, err := l.Command(t.Context(), host, append([]string{program, "--socket", l.Socket(host)}, args...)...).CombinedOutput()
 	if err != nil && args[0] != "status" { // whose exit status is a verdict
 		t.Fatalf("colod %v: %v: %s", args, err, out)
 	}
@@ -55,9 +55,9 @@ func TestEightVMs(t *testing.T) {
 		loads = append(loads, client.Load{Kind: client.Redis, Name: g.Name, Host: g.IPv4, Rate: 1})
 	}
 	s := begin(t, l, working, loads...)
-	runOnHost(t, l, lab.NodeA, "set", "guest8", "start.order=1")
-	runOnHost(t, l, lab.NodeA, "migrate", "guest2")
-	runOnHost(t, l, lab.NodeA, "migrate", "guest3")
+	runOnHost(t, l, lab.HostA, "set", "guest8", "start.order=1")
+	runOnHost(t, l, lab.HostA, "migrate", "guest2")
+	runOnHost(t, l, lab.HostA, "migrate", "guest3")
 	before := awaitAll(t, l)
 
 	for i := range rounds(4, 20) {
@@ -82,11 +82,11 @@ func TestEightVMs(t *testing.T) {
 		}
 	}
 
-	fault(t, l, lab.KillNode, lab.NodeA)
+	fault(t, l, lab.KillHost, lab.HostA)
 	awaitAnswers(t, s, "a lost host")
 	fault(t, l, lab.Heal, "")
 	must.Come(t, "a place and a forecast in the status", func() bool {
-		text := runOnHost(t, l, lab.NodeB, "status")
+		text := runOnHost(t, l, lab.HostB, "status")
 		return !strings.Contains(text, "Fix that cause") && strings.Contains(text, "waits in place 5; all VMs of host b are protected in about")
 	})
 	after, earlier := awaitAll(t, l), 0
@@ -107,9 +107,9 @@ func TestWhoCanServeWins(t *testing.T) {
 	beside(t)
 	l := up(t, "serve", lab.Options{Witness: "etcd"})
 	s := begin(t, l, working, ordinary()...)
-	setPorts := func(node, state string) {
+	setPorts := func(host, state string) {
 		cmd := exec.CommandContext(t.Context(), "ip", "-n", "colod-"+l.Name+"-sw", "-batch", "-")
-		cmd.Stdin = strings.NewReader(fmt.Sprintf("link set lan-%s %s\nlink set repl-%[1]s %[2]s\n", node, state))
+		cmd.Stdin = strings.NewReader(fmt.Sprintf("link set lan-%s %s\nlink set repl-%[1]s %[2]s\n", host, state))
 		must.OK(t, cmd.Run())
 	}
 	for i := range rounds(4, 10) {
@@ -139,14 +139,14 @@ func TestVMAsClientOfVM(t *testing.T) {
 		{"the host of both", "", "guest"}, {"the application's host", "guest", "guest"}, {"the database's host", database.Name, database.Name},
 	} {
 		if c.moved != "" {
-			runOnHost(t, l, lab.NodeA, "migrate", c.moved)
+			runOnHost(t, l, lab.HostA, "migrate", c.moved)
 		}
 		all := awaitAll(t, l)
 		if isTogether := all["guest"].Speaker == all[database.Name].Speaker; isTogether != (c.moved == "") {
 			t.Fatalf("before the loss of %s, the primaries are on the wrong hosts", c.what)
 		}
 		awaitAnswers(t, s, "before the loss of "+c.what)
-		fault(t, l, lab.KillNode, all[c.lost].Speaker)
+		fault(t, l, lab.KillHost, all[c.lost].Speaker)
 		awaitAnswers(t, s, "the loss of "+c.what)
 		fault(t, l, lab.Heal, "")
 		awaitAll(t, l)

@@ -38,7 +38,7 @@ func TestMessages(t *testing.T) {
 	lost, survivor := before.Speaker, before.Standby
 
 	r.stop("mail")
-	fault(t, l, lab.KillNode, lost)
+	fault(t, l, lab.KillHost, lost)
 	r.await(1, "command", "webhook")
 	r.start("mail")
 	r.await(1, "mail")
@@ -65,7 +65,7 @@ func TestMessages(t *testing.T) {
 		text  []string // what a person needs
 	}{
 		{
-			notify.Event{Event: notify.TakenOver, Guest: before.Pair, Node: survivor, From: lost, Condition: notify.Unprotected},
+			notify.Event{Event: notify.TakenOver, Guest: before.Pair, Host: survivor, From: lost, Condition: notify.Unprotected},
 			[]string{
 				"Host " + survivor + " has taken over the VM guest. Before that, it ran on host " + lost, "unprotected until another host has a copy",
 				"Reason: guest moved to host " + survivor, "because host " + lost + " stopped answering",
@@ -73,7 +73,7 @@ func TestMessages(t *testing.T) {
 			},
 		},
 		{
-			notify.Event{Event: string(notify.Protected), Guest: before.Pair, Node: survivor, Condition: notify.Protected},
+			notify.Event{Event: string(notify.Protected), Guest: before.Pair, Host: survivor, Condition: notify.Protected},
 			[]string{"guest is protected again", "runs on host " + survivor, "What to do: Nothing."},
 		},
 	}
@@ -109,10 +109,10 @@ func TestMessages(t *testing.T) {
 }
 
 func checkPowerFailureIsReported(t *testing.T, l *lab.Lab, r *receivers) {
-	hosts, known := lab.Nodes[:], len(r.got("webhook"))
+	hosts, known := lab.Hosts[:], len(r.got("webhook"))
 	powerOff(t, l, hosts)
-	for _, node := range hosts {
-		fault(t, l, lab.Heal, node)
+	for _, host := range hosts {
+		fault(t, l, lab.Heal, host)
 	}
 	var m notify.Message
 	for len(m.Events) == 0 || m.Events[0].Condition == notify.NotServed { // a slow start is reported too
@@ -124,7 +124,7 @@ func checkPowerFailureIsReported(t *testing.T, l *lab.Lab, r *receivers) {
 	if e := m.Events[0]; !e.Booted || !strings.Contains(m.Subject, "guest was down") || !strings.Contains(e.Reason, "It was down for") {
 		t.Errorf("the message after the power failure is about %+v", e)
 	}
-	resp, err := api.NewClient(l.Socket(m.Node)).Open(t.Context(), http.MethodGet, timeline.Route, nil)
+	resp, err := api.NewClient(l.Socket(m.Host)).Open(t.Context(), http.MethodGet, timeline.Route, nil)
 	must.OK(t, err)
 	defer resp.Body.Close()
 	var list timeline.List
@@ -169,18 +169,18 @@ notify:
   webhook: {url: "http://%[1]s:%[3]d/colod"}
   command: [sh, -c, 'printf "%%s\n" "$COLOD_JSON" >>"$0"', %[4]q]
 `, lab.ClientIPv4, receiverPorts["mail"], receiverPorts["webhook"], r.file)
-	for i, node := range lab.Nodes {
+	for i, host := range lab.Hosts {
 		// The hosts reach the receivers as hosts reach a site's servers: with an address on the
 		// bridge.
-		if out, err := l.Command(t.Context(), node, "ip", "addr", "add", fmt.Sprintf("192.0.2.%d/24", 201+i), "dev", lab.Bridge).CombinedOutput(); err != nil {
+		if out, err := l.Command(t.Context(), host, "ip", "addr", "add", fmt.Sprintf("192.0.2.%d/24", 201+i), "dev", lab.Bridge).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		config := filepath.Join(l.Dir(), node, "colod.yaml")
+		config := filepath.Join(l.Dir(), host, "colod.yaml")
 		if err := os.WriteFile(config, []byte(readFile(config)+settings), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		before := status(t, l)
-		fault(t, l, lab.RestartColod, node)
+		fault(t, l, lab.RestartColod, host)
 		awaitPrimary(t, l, before) // a restart is noticed a moment later
 		again(t, l)
 	}

@@ -114,7 +114,7 @@ func TestNight(t *testing.T) {
 		for _, step := range nightSteps[row] {
 			line := strings.NewReplacer("DIR", dir, " P", " "+primary, " S", " "+other(primary)).Replace(step.do)
 			kind, rest, _ := strings.Cut(line, " ")
-			began, asked := time.Now(), pick(rng, l.Nodes()...)
+			began, asked := time.Now(), pick(rng, l.Hosts()...)
 			if kind != "colod" {
 				fault(t, l, kind, rest)
 				asked = other(rest)
@@ -149,7 +149,7 @@ func TestNight(t *testing.T) {
 		}
 	}
 	a.await("the same events on both hosts", func(*lab.Status) bool {
-		return reflect.DeepEqual(readEvents(t, l, lab.NodeA), readEvents(t, l, lab.NodeB))
+		return reflect.DeepEqual(readEvents(t, l, lab.HostA), readEvents(t, l, lab.HostB))
 	})
-	awaitEvents(lab.NodeA)
+	awaitEvents(lab.HostA)
 }

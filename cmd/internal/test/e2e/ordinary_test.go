@@ -193,8 +193,8 @@ func (vm ordinaryVM) trims(t *testing.T) {
 	}
 	used := func() (n [2]int64) { // MiB
 		t.Helper()
-		for i, node := range []string{lab.NodeA, lab.NodeB} {
-			st, err := os.Stat(vm.DiskImage(node))
+		for i, host := range []string{lab.HostA, lab.HostB} {
+			st, err := os.Stat(vm.DiskImage(host))
 			if err != nil {
 				t.Fatal(err)
 			}

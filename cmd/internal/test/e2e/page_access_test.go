@@ -25,11 +25,11 @@ import (
 // There a dead host closes no connection, as it would on a forwarded socket.
 
 // pageAddress is where a host serves its page. The other hosts' pages link to this address.
-func pageAddress(l *lab.Lab, node string) string {
-	return fmt.Sprintf("198.51.100.%d:7443", slices.Index(l.Nodes(), node)+1)
+func pageAddress(l *lab.Lab, host string) string {
+	return fmt.Sprintf("198.51.100.%d:7443", slices.Index(l.Hosts(), host)+1)
 }
 
-func pageURL(l *lab.Lab, node string) string { return "https://" + pageAddress(l, node) + "/" }
+func pageURL(l *lab.Lab, host string) string { return "https://" + pageAddress(l, host) + "/" }
 
 // servePages sets api.listen, and returns a token when the client reaches the page of each host.
 func servePages(t *testing.T, l *lab.Lab) (token string) {
@@ -47,9 +47,9 @@ func servePages(t *testing.T, l *lab.Lab) (token string) {
 		}
 	}
 	route(lab.Client, "198.51.100.0/24", "lan0")
-	for _, node := range l.Nodes() {
-		route(node, lab.ClientIPv4, lab.Bridge)
-		awaitPage(t, l, pageURL(l, node), token)
+	for _, host := range l.Hosts() {
+		route(host, lab.ClientIPv4, lab.Bridge)
+		awaitPage(t, l, pageURL(l, host), token)
 	}
 	return token
 }
@@ -72,7 +72,7 @@ func browse(t *testing.T, l *lab.Lab, token string, s browser.Script) error {
 
 // startReverseProxy runs nginx on the lab's client, in front of a host's page, until the test ends.
 // The block for colod is the manual's.
-func startReverseProxy(t *testing.T, l *lab.Lab, node, token string) (url string) {
+func startReverseProxy(t *testing.T, l *lab.Lab, host, token string) (url string) {
 	t.Helper()
 	need.Programs(t, "nginx")
 	page, err := os.ReadFile("../../../../docs/monitoring.md")
@@ -82,10 +82,10 @@ func startReverseProxy(t *testing.T, l *lab.Lab, node, token string) (url string
 	if at < 0 {
 		t.Fatal("the manual has no block for nginx")
 	}
-	dir, files := t.TempDir(), filepath.Join(l.Dir(), node)
-	location := strings.NewReplacer("198.51.100.1:7443", pageAddress(l, node), "proxy_ssl_name a;", "proxy_ssl_name "+node+";",
+	dir, files := t.TempDir(), filepath.Join(l.Dir(), host)
+	location := strings.NewReplacer("198.51.100.1:7443", pageAddress(l, host), "proxy_ssl_name a;", "proxy_ssl_name "+host+";",
 		"/etc/nginx/colod-ca.pem", filepath.Join(files, "ca.pem")).Replace(blocks[at].Text)
-	address := net.JoinHostPort(lab.ClientIPv4, fmt.Sprint(8443+slices.Index(l.Nodes(), node)))
+	address := net.JoinHostPort(lab.ClientIPv4, fmt.Sprint(8443+slices.Index(l.Hosts(), host)))
 	// nginx shows the host's certificate as its own, because the browser accepts any.
 	must.OK(t, os.WriteFile(filepath.Join(dir, "nginx.conf"), fmt.Appendf(nil, `
 		daemon off; master_process off; user root; pid nginx.pid;
@@ -98,14 +98,14 @@ func startReverseProxy(t *testing.T, l *lab.Lab, node, token string) (url string
 				listen %s ssl; ssl_certificate %[2]s.pem; ssl_certificate_key %[2]s.key;
 				%s
 			}
-		}`, address, filepath.Join(files, node), location), 0o600))
+		}`, address, filepath.Join(files, host), location), 0o600))
 	var log strings.Builder
 	nginx := l.Command(t.Context(), lab.Client, "nginx", "-p", dir, "-c", "nginx.conf", "-e", "stderr")
 	nginx.Stderr, nginx.WaitDelay = &log, 10*time.Second
 	must.OK(t, nginx.Start())
 	t.Cleanup(func() {
 		if err := nginx.Wait(); t.Failed() {
-			t.Logf("nginx for host %s: %v\n%s", node, err, log.String())
+			t.Logf("nginx for host %s: %v\n%s", host, err, log.String())
 		}
 	})
 	url = "https://" + address + "/"

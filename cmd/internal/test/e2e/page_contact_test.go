@@ -24,10 +24,10 @@ func TestPageLosesItsHost(t *testing.T) {
 	})
 	token := servePages(t, l)
 	proxies := map[string]string{}
-	for _, node := range l.Nodes() {
-		proxies[node] = startReverseProxy(t, l, node, token)
+	for _, host := range l.Hosts() {
+		proxies[host] = startReverseProxy(t, l, host, token)
 	}
-	for _, kind := range []string{lab.KillNode, lab.Isolate, lab.FreezeColod} {
+	for _, kind := range []string{lab.KillHost, lab.Isolate, lab.FreezeColod} {
 		t.Run(kind, func(t *testing.T) {
 			must.OK(t, l.AwaitState(t.Context(), "protected"))
 			before := status(t, l)

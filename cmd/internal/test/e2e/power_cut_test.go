@@ -56,11 +56,11 @@ func TestPowerCutsAndLeases(t *testing.T) {
 		}
 	})
 	w := startWriter(t, l)
-	note := func(node, name string) string { return filepath.Join(l.StateDir(node), "disks", "guest", name) }
-	awaitRenewal := func(node, name string) {
-		for was, end := readFile(note(node, name)), time.Now().Add(time.Minute); readFile(note(node, name)) == was; {
+	note := func(host, name string) string { return filepath.Join(l.StateDir(host), "disks", "guest", name) }
+	awaitRenewal := func(host, name string) {
+		for was, end := readFile(note(host, name)), time.Now().Add(time.Minute); readFile(note(host, name)) == was; {
 			if time.Sleep(100 * time.Microsecond); time.Now().After(end) {
-				t.Errorf("host %s does not renew %s", node, name)
+				t.Errorf("host %s does not renew %s", host, name)
 				return
 			}
 		}
@@ -78,10 +78,10 @@ func TestPowerCutsAndLeases(t *testing.T) {
 		{"both in a renewal", func(p, s string) { awaitRenewal(p, "trail.json"); cutPower(t, l, nil, p, s) }, false},
 		{"both, with disks that tear a sector", func(p, s string) {
 			cutPower(t, l, nil, p, s)
-			for _, node := range []string{p, s} {
-				torn := []byte(readFile(note(node, "trail.json")))
+			for _, host := range []string{p, s} {
+				torn := []byte(readFile(note(host, "trail.json")))
 				clear(torn[len(torn)-100:])
-				must.OK(t, os.WriteFile(note(node, "trail.json"), torn, 0o600))
+				must.OK(t, os.WriteFile(note(host, "trail.json"), torn, 0o600))
 			}
 		}, true},
 	} {
@@ -92,8 +92,8 @@ func TestPowerCutsAndLeases(t *testing.T) {
 		fault(t, l, lab.Heal, "")
 		must.OK(t, w.await(t, 3*time.Minute))
 		awaitRoles(t, l, "", "")
-		for _, node := range l.Nodes() {
-			if kept, _ := filepath.Glob(l.DiskImage(node) + ".undamaged*"); kept != nil && !c.mayKeep {
+		for _, host := range l.Hosts() {
+			if kept, _ := filepath.Glob(l.DiskImage(host) + ".undamaged*"); kept != nil && !c.mayKeep {
 				t.Fatalf("%s: %v is kept", c.name, kept)
 			}
 		}
@@ -142,11 +142,11 @@ func spoilImages(t *testing.T, l *lab.Lab, w *writer) {
 	}
 }
 
-func wantKept(t *testing.T, l *lab.Lab, what, node, content string) {
+func wantKept(t *testing.T, l *lab.Lab, what, host, content string) {
 	t.Helper()
-	kept, _ := filepath.Glob(l.DiskImage(node) + ".undamaged*")
+	kept, _ := filepath.Glob(l.DiskImage(host) + ".undamaged*")
 	if !slices.ContainsFunc(kept, func(path string) bool { return readFile(path) == content }) {
-		t.Fatalf("%s: the image of node %s is not among %v", what, node, kept)
+		t.Fatalf("%s: the image of node %s is not among %v", what, host, kept)
 	}
 }
 
@@ -228,18 +228,18 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 		var found []string
 		both := kind != "primary" && kind != "secondary"
 		if both {
-			for _, node := range l.Nodes() {
-				g, err := ledgerOf(l, node)
+			for _, host := range l.Hosts() {
+				g, err := ledgerOf(l, host)
 				must.OK(t, err)
 				switch {
 				case g.Promoted:
 					counts["cuts during a commit"]++
-					found = append(found, node+" was committing")
+					found = append(found, host+" was committing")
 				case g.Copying != "" || g.Aside:
 					counts["cuts during a copy"]++
-					found = append(found, node+" was copied to")
-				case readFile(l.DiskImage(node)) != "":
-					checkedCopy(t, l.DiskImage(node))
+					found = append(found, host+" was copied to")
+				case readFile(l.DiskImage(host)) != "":
+					checkedCopy(t, l.DiskImage(host))
 					checked++
 				}
 			}
@@ -252,9 +252,9 @@ func cutAtRandom(t *testing.T, l *lab.Lab, w *writer, timeout time.Duration) {
 		counts[kind]++
 		heal()
 		if both && random.IntN(8) > 0 { // the power fails again, and the VM boots much faster while nobody copies it
-			if node := awaitStart(t, l); node != "" {
+			if host := awaitStart(t, l); host != "" {
 				time.Sleep(within(500 * time.Millisecond))
-				cutPower(t, l, nil, other(node))
+				cutPower(t, l, nil, other(host))
 				counts["secondary again, after the start"]++
 			}
 		}
@@ -293,17 +293,17 @@ func cutWhileResizing(t *testing.T, l *lab.Lab, w *writer) {
 	for i := range rounds(1, 12) {
 		mib := 36 + 4*i
 		st := awaitRoles(t, l, "", "")
-		for _, node := range []string{st.Standby, st.Speaker} {
+		for _, host := range []string{st.Standby, st.Speaker} {
 			was := awaitRoles(t, l, "", "")
-			must.OK(t, l.ResizeDisks(node, fmt.Sprintf("%dM", mib)))
-			fault(t, l, lab.RestartColod, node)
+			must.OK(t, l.ResizeDisks(host, fmt.Sprintf("%dM", mib)))
+			fault(t, l, lab.RestartColod, host)
 			awaitPrimary(t, l, was)
 		}
 		time.Sleep(time.Duration(random.Int64N(int64(1500 * time.Millisecond))))
-		cutPower(t, l, nil, l.Nodes()...)
+		cutPower(t, l, nil, l.Hosts()...)
 		var sizes []int
-		for _, node := range l.Nodes() {
-			sizes = append(sizes, len(readFile(l.DiskImage(node)))>>20)
+		for _, host := range l.Hosts() {
+			sizes = append(sizes, len(readFile(l.DiskImage(host)))>>20)
 		}
 		w.reconnect(false)
 		fault(t, l, lab.Heal, "")
@@ -326,24 +326,24 @@ func awaitStart(t *testing.T, l *lab.Lab) string {
 	return ""
 }
 
-func ledgerOf(l *lab.Lab, node string) (disk.Ledger, error) {
-	return (&disk.Layout{Dir: filepath.Join(l.StateDir(node), "disks", "guest")}).Ledger()
+func ledgerOf(l *lab.Lab, host string) (disk.Ledger, error) {
+	return (&disk.Layout{Dir: filepath.Join(l.StateDir(host), "disks", "guest")}).Ledger()
 }
 
 // cutPower cuts the power of one host or two. The second cut waits for between, unless that is nil.
-func cutPower(t *testing.T, l *lab.Lab, between func(), nodes ...string) {
+func cutPower(t *testing.T, l *lab.Lab, between func(), hosts ...string) {
 	t.Helper()
-	if between == nil && len(nodes) > 1 {
-		stopDaemons(l, nodes)
+	if between == nil && len(hosts) > 1 {
+		stopDaemons(l, hosts)
 	}
-	errs := make([]error, len(nodes))
+	errs := make([]error, len(hosts))
 	var all sync.WaitGroup
-	for i, node := range nodes {
+	for i, host := range hosts {
 		all.Go(func() {
 			if i > 0 && between != nil {
 				between()
 			}
-			_, errs[i] = l.Fault(t.Context(), lab.CutPower, node)
+			_, errs[i] = l.Fault(t.Context(), lab.CutPower, host)
 		})
 	}
 	all.Wait()

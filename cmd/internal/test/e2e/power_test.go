@@ -49,7 +49,7 @@ func TestPowerFailure(t *testing.T) {
 		}
 		saved += save(c.what)
 		if c.alone {
-			fault(t, l, lab.KillNode, hosts[secondary])
+			fault(t, l, lab.KillHost, hosts[secondary])
 			if err := l.AwaitState(t.Context(), "solo"); err != nil {
 				t.Fatal(err)
 			}
@@ -85,8 +85,8 @@ func TestPowerFailure(t *testing.T) {
 			t.Errorf("%s: the guest runs on %s, want %s\n%s", c.what, now.Speaker, hosts[c.runs], l.Logs(60))
 		}
 		t.Logf("%s: in service after %.1f s", c.what, time.Since(began).Seconds())
-		for _, node := range hosts {
-			fault(t, l, lab.Heal, node)
+		for _, host := range hosts {
+			fault(t, l, lab.Heal, host)
 		}
 	}
 	backInTime(t, l)
@@ -97,10 +97,10 @@ func powerOff(t *testing.T, l *lab.Lab, hosts []string) {
 	t.Helper()
 	stopDaemons(l, hosts)
 	var all sync.WaitGroup
-	for _, node := range hosts {
+	for _, host := range hosts {
 		all.Go(func() {
-			if _, err := l.Fault(t.Context(), lab.KillNode, node); err != nil {
-				t.Errorf("switch off %s: %v", node, err)
+			if _, err := l.Fault(t.Context(), lab.KillHost, host); err != nil {
+				t.Errorf("switch off %s: %v", host, err)
 			}
 		})
 	}
@@ -114,8 +114,8 @@ func powerOff(t *testing.T, l *lab.Lab, hosts []string) {
 // cuts may be more than a heartbeat timeout apart, and the later host would go on alone.
 func stopDaemons(l *lab.Lab, hosts []string) {
 	var pids []int
-	for _, node := range hosts {
-		if pid, err := l.Daemon(node); err == nil { // the host may be off
+	for _, host := range hosts {
+		if pid, err := l.Daemon(host); err == nil { // the host may be off
 			pids = append(pids, pid)
 		}
 	}
@@ -125,9 +125,9 @@ func stopDaemons(l *lab.Lab, hosts []string) {
 }
 
 // newDisk leaves a host without the VM's image and without all that colod had noted.
-func newDisk(t *testing.T, l *lab.Lab, node string) {
+func newDisk(t *testing.T, l *lab.Lab, host string) {
 	t.Helper()
-	for _, path := range []string{l.DiskImage(node), filepath.Join(filepath.Dir(l.DiskImage(node)), "state")} {
+	for _, path := range []string{l.DiskImage(host), filepath.Join(filepath.Dir(l.DiskImage(host)), "state")} {
 		if err := os.RemoveAll(path); err != nil {
 			t.Fatal(err)
 		}
@@ -136,17 +136,17 @@ func newDisk(t *testing.T, l *lab.Lab, node string) {
 
 // typed runs a command of colod on a host until it says what is wanted: a daemon that has just
 // started knows little.
-func typed(t *testing.T, l *lab.Lab, node, command, want string) {
+func typed(t *testing.T, l *lab.Lab, host, command, want string) {
 	t.Helper()
-	args := append(strings.Fields(command), "--socket", l.Socket(node))
+	args := append(strings.Fields(command), "--socket", l.Socket(host))
 	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput()
 		if strings.Contains(string(out), want) {
-			t.Logf("colod %s on %s: %s", command, node, out)
+			t.Logf("colod %s on %s: %s", command, host, out)
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("colod %s on %s: %v: %s\n%s", command, node, err, out, l.Logs(60))
+			t.Fatalf("colod %s on %s: %v: %s\n%s", command, host, err, out, l.Logs(60))
 		}
 	}
 }

@@ -185,9 +185,9 @@ func TestReboots(t *testing.T) {
 }
 
 // countResets is the number of checkpoints that a host has taken because its VM was reset.
-func countResets(t *testing.T, l *lab.Lab, node string) uint64 {
+func countResets(t *testing.T, l *lab.Lab, host string) uint64 {
 	t.Helper()
-	st, err := l.NodeStatus(t.Context(), node)
+	st, err := l.HostStatus(t.Context(), host)
 	must.OK(t, err)
 	return st.Checkpoints.Reasons["reset"]
 }

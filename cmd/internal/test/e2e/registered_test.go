@@ -20,28 +20,28 @@ import (
 // planned act, under the eyes of the same clients.
 func TestRegisteredSpare(t *testing.T) {
 	beside(t)
-	l := up(t, "registered", lab.Options{Nodes: 3, Registered: true, Witness: "etcd", Members: 3, Paths: 2})
+	l := up(t, "registered", lab.Options{Hosts: 3, Registered: true, Witness: "etcd", Members: 3, Paths: 2})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
 		}
 	})
 	watch(t, l)
-	first := awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	first := awaitRoles(t, l, lab.HostA, lab.HostB)
 	s := begin(t, l, working, ordinary()...)
 	start := time.Now()
-	fault(t, l, lab.KillNode, first.Standby)
-	st := awaitRoles(t, l, first.Speaker, lab.NodeC)
-	t.Logf("node %s, which no list names, took the place of %s after %v: %s", lab.NodeC, first.Standby, time.Since(start).Round(time.Millisecond), st.Reason)
-	if err := l.Operate(t.Context(), first.Speaker, "migrate", st.Pair, "--to", lab.NodeC, "--role", "primary"); err != nil {
+	fault(t, l, lab.KillHost, first.Standby)
+	st := awaitRoles(t, l, first.Speaker, lab.HostC)
+	t.Logf("node %s, which no list names, took the place of %s after %v: %s", lab.HostC, first.Standby, time.Since(start).Round(time.Millisecond), st.Reason)
+	if err := l.Operate(t.Context(), first.Speaker, "migrate", st.Pair, "--to", lab.HostC, "--role", "primary"); err != nil {
 		t.Fatal(err)
 	}
-	st = awaitRoles(t, l, lab.NodeC, "")
-	t.Logf("the speaker moved to %s: %s", lab.NodeC, st.Reason)
+	st = awaitRoles(t, l, lab.HostC, "")
+	t.Logf("the speaker moved to %s: %s", lab.HostC, st.Reason)
 	fault(t, l, lab.Heal, first.Standby)
 	// From there to the host that has just come back, which has no role.
 	awaitPeers(t, l, first.Standby)
-	if err := l.Operate(t.Context(), lab.NodeC, "migrate", st.Pair, "--to", first.Standby, "--role", "primary"); err != nil {
+	if err := l.Operate(t.Context(), lab.HostC, "migrate", st.Pair, "--to", first.Standby, "--role", "primary"); err != nil {
 		t.Fatal(err)
 	}
 	st = awaitRoles(t, l, first.Standby, "")
@@ -61,9 +61,9 @@ func TestForeignMigration(t *testing.T) {
 		}
 	})
 	before := awaitRoles(t, l, "", "")
-	fault(t, l, lab.KillNode, before.Standby) // the VM must be unprotected, because a VM that is being copied cannot be migrated
+	fault(t, l, lab.KillHost, before.Standby) // the VM must be unprotected, because a VM that is being copied cannot be migrated
 	awaitPrimary(t, l, before)
-	awaitNode(t, l, before.Speaker, "solo") // before that it is still being freed from its copy
+	awaitHost(t, l, before.Speaker, "solo") // before that it is still being freed from its copy
 	// The primary's QEMU forgets COLO right after that, and nobody waits for it; what is asked of
 	// QEMU now waits behind it.
 	for _, what := range []string{"pause", "resume"} {
@@ -76,16 +76,16 @@ func TestForeignMigration(t *testing.T) {
 		t.Fatal(err)
 	}
 	fault(t, l, lab.Heal, "")
-	for _, n := range lab.Nodes {
-		awaitNode(t, l, n, "stopped")
+	for _, n := range lab.Hosts {
+		awaitHost(t, l, n, "stopped")
 	}
-	after, err := l.NodeStatus(t.Context(), before.Speaker)
+	after, err := l.HostStatus(t.Context(), before.Speaker)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("generation %d -> %d: %s", before.Generation, after.Generation, after.Reason)
 	time.Sleep(5 * time.Second)
-	for _, n := range lab.Nodes {
+	for _, n := range lab.Hosts {
 		if pid, err := l.FindQEMU(n); err == nil {
 			t.Errorf("process %d of node %s runs the guest that was migrated away", pid, n)
 		}
@@ -96,16 +96,16 @@ func TestForeignMigration(t *testing.T) {
 	again(t, l)
 }
 
-// awaitNode waits until a host's VM is in a state.
-func awaitNode(t *testing.T, l *lab.Lab, node, state string) {
+// awaitHost waits until a host's VM is in a state.
+func awaitHost(t *testing.T, l *lab.Lab, host, state string) {
 	t.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		st, err := l.NodeStatus(t.Context(), node)
+		st, err := l.HostStatus(t.Context(), host)
 		if err == nil && st.State == state {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("node %s is not %s: %+v, %v", node, state, st, err)
+			t.Fatalf("node %s is not %s: %+v, %v", host, state, st, err)
 		}
 	}
 }

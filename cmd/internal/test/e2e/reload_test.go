@@ -15,24 +15,24 @@ import (
 )
 
 // reloadWith changes a host's file, and types colod reload there.
-func reloadWith(t *testing.T, l *lab.Lab, node string, edit func(string) string) error {
+func reloadWith(t *testing.T, l *lab.Lab, host string, edit func(string) string) error {
 	t.Helper()
-	file := filepath.Join(l.Dir(), node, "colod.yaml")
+	file := filepath.Join(l.Dir(), host, "colod.yaml")
 	text, err := os.ReadFile(file)
 	must.OK(t, err)
 	must.OK(t, os.WriteFile(file, []byte(edit(string(text))), 0o644))
-	return l.Operate(t.Context(), node, "reload")
+	return l.Operate(t.Context(), host, "reload")
 }
 
 // awaitPairProtected waits until host says that it has the primary of a VM, which is protected in
 // a generation after the given one.
-func awaitPairProtected(t *testing.T, l *lab.Lab, node, name string, after uint64) api.PairStatus {
+func awaitPairProtected(t *testing.T, l *lab.Lab, host, name string, after uint64) api.PairStatus {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		st, err := api.NewClient(l.Socket(node)).Status(t.Context())
+		st, err := api.NewClient(l.Socket(host)).Status(t.Context())
 		must.OK(t, err)
 		for _, p := range st.Pairs {
-			if p.Pair == name && p.Speaker == node && p.Generation > after && p.Protected() && p.VM != nil {
+			if p.Pair == name && p.Speaker == host && p.Generation > after && p.Protected() && p.VM != nil {
 				return p
 			}
 		}
@@ -50,39 +50,39 @@ func TestReload(t *testing.T) {
 	l := up(t, "reload", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
 	s := begin(t, l, working, ordinary()...)
 	name := status(t, l).Pair
-	first := awaitPairProtected(t, l, lab.NodeA, name, 0)
+	first := awaitPairProtected(t, l, lab.HostA, name, 0)
 
 	// The second VM has no system: its firmware looks for one.
 	var entry string
-	must.OK(t, reloadWith(t, l, lab.NodeB, func(text string) string {
+	must.OK(t, reloadWith(t, l, lab.HostB, func(text string) string {
 		accel, _ := l.Accel()
 		entry = fmt.Sprintf("  - name: second\n%s    network: {bridge: %s, tap: second0, mac: \"52:54:00:99:99:99\"}\n"+
 			"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 0s, env: {LD_PRELOAD: %q}}\n    mode: lockstep\n",
 			regexp.MustCompile(`    nodes:\n(      - .*\n)+`).FindString(text), lab.Bridge, accel, l.CPU(), l.Shim())
 		return text + entry
 	}))
-	must.OK(t, reloadWith(t, l, lab.NodeA, func(text string) string { return text + entry }))
-	second := awaitPairProtected(t, l, lab.NodeA, "second", 0)
+	must.OK(t, reloadWith(t, l, lab.HostA, func(text string) string { return text + entry }))
+	second := awaitPairProtected(t, l, lab.HostA, "second", 0)
 
 	changed := strings.Replace(entry, "lockstep", "epoch", 1)
-	for _, node := range []string{lab.NodeB, lab.NodeA} { // the first edit changes both hosts
-		must.OK(t, reloadWith(t, l, node, strings.NewReplacer(entry, changed).Replace))
-		if now := awaitPairProtected(t, l, lab.NodeA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "epoch") {
-			t.Errorf("after the reload on %s, the second guest has another generation, or the mode %s", node, now.Mode)
+	for _, host := range []string{lab.HostB, lab.HostA} { // the first edit changes both hosts
+		must.OK(t, reloadWith(t, l, host, strings.NewReplacer(entry, changed).Replace))
+		if now := awaitPairProtected(t, l, lab.HostA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "epoch") {
+			t.Errorf("after the reload on %s, the second guest has another generation, or the mode %s", host, now.Mode)
 		}
 	}
 	remove := strings.NewReplacer(changed, "").Replace
-	if err := reloadWith(t, l, lab.NodeA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: it runs here") {
+	if err := reloadWith(t, l, lab.HostA, remove); err == nil || !strings.Contains(err.Error(), "second: NOT removed: it runs here") {
 		t.Errorf("removal of a running guest: %v", err)
 	}
-	must.OK(t, l.Operate(t.Context(), lab.NodeA, "delete", "second", "--keep-entry", "--yes"))
-	for _, node := range l.Nodes() {
-		must.OK(t, reloadWith(t, l, node, remove))
-		if out, err := l.Command(t.Context(), node, "ip", "-brief", "link").CombinedOutput(); err != nil || strings.Contains(string(out), "second0") {
-			t.Errorf("devices of %s: %s, %v", node, out, err)
+	must.OK(t, l.Operate(t.Context(), lab.HostA, "delete", "second", "--keep-entry", "--yes"))
+	for _, host := range l.Hosts() {
+		must.OK(t, reloadWith(t, l, host, remove))
+		if out, err := l.Command(t.Context(), host, "ip", "-brief", "link").CombinedOutput(); err != nil || strings.Contains(string(out), "second0") {
+			t.Errorf("devices of %s: %s, %v", host, out, err)
 		}
 	}
-	if now := awaitPairProtected(t, l, lab.NodeA, name, 0); now.Generation != first.Generation {
+	if now := awaitPairProtected(t, l, lab.HostA, name, 0); now.Generation != first.Generation {
 		t.Errorf("the first guest was touched: generation %d, then %d\n%s", first.Generation, now.Generation, l.Logs(60))
 	}
 
@@ -93,10 +93,10 @@ func TestReload(t *testing.T) {
 			t.Errorf("after the reload on %s, the first guest has another QEMU", primary)
 		}
 	}
-	changeOwnEntry(lab.NodeA, "tls")
-	fault(t, l, lab.KillQEMU, lab.NodeA)
-	changeOwnEntry(lab.NodeB, "plain") // with connections that have lived through a takeover
-	fault(t, l, lab.KillQEMU, lab.NodeB)
-	awaitPairProtected(t, l, lab.NodeA, name, first.Generation)
+	changeOwnEntry(lab.HostA, "tls")
+	fault(t, l, lab.KillQEMU, lab.HostA)
+	changeOwnEntry(lab.HostB, "plain") // with connections that have lived through a takeover
+	fault(t, l, lab.KillQEMU, lab.HostB)
+	awaitPairProtected(t, l, lab.HostA, name, first.Generation)
 	t.Logf("clients waited %.0f ms", silence(finished(t, s)))
 }

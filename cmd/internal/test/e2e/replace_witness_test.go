@@ -23,7 +23,7 @@ func TestReplaceWitness(t *testing.T) {
 	watch(t, l)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	awaitRoles(t, l, lab.NodeA, lab.NodeB)
+	awaitRoles(t, l, lab.HostA, lab.HostB)
 	s := begin(t, l, working, ordinary()...)
 	before := status(t, l)
 
@@ -36,14 +36,14 @@ func TestReplaceWitness(t *testing.T) {
 	if err := l.Operate(ctx, before.Standby, "witness", "accept"); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range l.Nodes() {
+	for _, n := range l.Hosts() {
 		awaitWitness(ctx, t, l, n, "ok", "")
 	}
 	if now := status(t, l); now.Generation != before.Generation || !replicating(now) {
 		t.Fatalf("generation %d -> %d, %s: %s", before.Generation, now.Generation, now.State, now.Reason)
 	}
 
-	fault(t, l, lab.KillNode, before.Speaker)
+	fault(t, l, lab.KillHost, before.Speaker)
 	after, took := awaitPrimary(t, l, before)
 	t.Logf("generation %d -> %d, on %s after %v", before.Generation, after.Generation, after.Speaker, took.Round(time.Millisecond))
 	if after.Speaker != before.Standby {

@@ -130,8 +130,8 @@ func (r *reportLab) tolerance(t *testing.T) {
 		t.Fatal(err)
 	}
 	primary := status(t, r.Lab).Speaker
-	for _, node := range []string{other(primary), primary} {
-		fault(t, r.Lab, lab.RestartColod, node)
+	for _, host := range []string{other(primary), primary} {
+		fault(t, r.Lab, lab.RestartColod, host)
 	}
 	r.protected()
 	uses := func() uint64 {

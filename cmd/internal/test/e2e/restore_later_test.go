@@ -16,9 +16,9 @@ import (
 func TestRestoreAfterChanges(t *testing.T) {
 	beside(t)
 	l := up(t, "later", lab.Options{Disk: "64M"})
-	expect := func(node string, works bool, want string, args ...string) {
+	expect := func(host string, works bool, want string, args ...string) {
 		t.Helper()
-		out, said, err := colod(t, append(args, "--socket", l.Socket(node))...)
+		out, said, err := colod(t, append(args, "--socket", l.Socket(host))...)
 		if (err == nil) != works || !strings.Contains(out+said, want) {
 			t.Fatalf("colod %q: %v, want %q:\n%s%s\n%s", args, err, want, out, said, l.Logs(40))
 		}
@@ -29,7 +29,7 @@ func TestRestoreAfterChanges(t *testing.T) {
 		awaitRoles(t, l, "", "")
 		return strings.Join(strings.Fields(inGuest(t, l, command)), " ")
 	}
-	const a, b, read = lab.NodeA, lab.NodeB, "cat /data/day; head -n 1 /dev/vdb"
+	const a, b, read = lab.HostA, lab.HostB, "cat /data/day; head -n 1 /dev/vdb"
 	nas := t.TempDir()
 	ask("echo sunday > /data/day && sync")
 	expect(a, true, "snapshot sunday", "snapshot", "create", "guest", "sunday")

@@ -27,18 +27,18 @@ func TestRestore(t *testing.T) {
 			t.Logf("logs of the nodes:\n%s", l.Logs(80))
 		}
 	}()
-	both := []string{lab.NodeA, lab.NodeB}
-	run := func(node string, args ...string) (string, error) {
+	both := []string{lab.HostA, lab.HostB}
+	run := func(host string, args ...string) (string, error) {
 		t.Helper()
-		out, said, err := colod(t, append(args, "--socket", l.Socket(node))...)
+		out, said, err := colod(t, append(args, "--socket", l.Socket(host))...)
 		if err != nil {
 			out += said
 		}
 		return out, err
 	}
-	works := func(node string, args ...string) string {
+	works := func(host string, args ...string) string {
 		t.Helper()
-		out, err := run(node, args...)
+		out, err := run(host, args...)
 		if err != nil {
 			t.Fatalf("colod %q: %v: %s", args, err, out)
 		}
@@ -53,14 +53,14 @@ func TestRestore(t *testing.T) {
 	}
 	dir := t.TempDir()
 	write("monday")
-	if out, err := run(lab.NodeB, "backup", "--all", filepath.Join(dir, "unmounted"), "--keep", "1"); err == nil {
+	if out, err := run(lab.HostB, "backup", "--all", filepath.Join(dir, "unmounted"), "--keep", "1"); err == nil {
 		t.Fatalf("a backup into a missing directory: %s", out)
 	}
-	if out := works(lab.NodeB, "status"); !strings.Contains(out, "backup failed") {
+	if out := works(lab.HostB, "status"); !strings.Contains(out, "backup failed") {
 		t.Errorf("the status does not show the failure:\n%s", out)
 	}
-	works(lab.NodeB, "backup", "--all", dir, "--keep", "1")
-	works(lab.NodeA, "backup", "guest", dir, "--keep", "1")
+	works(lab.HostB, "backup", "--all", dir, "--keep", "1")
+	works(lab.HostA, "backup", "guest", dir, "--keep", "1")
 	images, _ := filepath.Glob(filepath.Join(dir, "guest", "*", "*"))
 	if len(images) != 1 {
 		t.Fatalf("one backup is to be kept: %q", images)
@@ -70,10 +70,10 @@ func TestRestore(t *testing.T) {
 	cut := filepath.Join(dir, "cut.qcow2")
 	whole := readFile(images[0])
 	must.OK(t, os.WriteFile(cut, []byte(whole[:len(whole)-100000]), 0o600))
-	if out, err := run(lab.NodeA, "restore", "guest", cut, "--yes"); err == nil || !strings.Contains(out, "nothing was changed") {
+	if out, err := run(lab.HostA, "restore", "guest", cut, "--yes"); err == nil || !strings.Contains(out, "nothing was changed") {
 		t.Fatalf("a backup that was cut off: %v: %s", err, out)
 	}
-	if out := works(lab.NodeA, "restore", "guest", dir, "--check"); !strings.Contains(out, "checksum correct") {
+	if out := works(lab.HostA, "restore", "guest", dir, "--check"); !strings.Contains(out, "checksum correct") {
 		t.Errorf("the check says:\n%s", out)
 	}
 	if got := day(); got != "tuesday" {
@@ -88,12 +88,12 @@ func TestRestore(t *testing.T) {
 	if len(result.Replaced.Nodes) != 2 || !strings.HasPrefix(fileOn(t, result.Replaced.Disks[0].Path, "/day"), "tuesday") {
 		t.Errorf("the replaced disk is not kept on both nodes: %+v", result.Replaced)
 	}
-	typed(t, l, lab.NodeA, "disk verify", "are equal")
-	keptImages := func(node string) []string {
-		kept, _ := filepath.Glob(l.DiskImage(node) + ".undamaged*")
+	typed(t, l, lab.HostA, "disk verify", "are equal")
+	keptImages := func(host string) []string {
+		kept, _ := filepath.Glob(l.DiskImage(host) + ".undamaged*")
 		return kept
 	}
-	if kept := append(keptImages(lab.NodeA), keptImages(lab.NodeB)...); len(kept) > 0 {
+	if kept := append(keptImages(lab.HostA), keptImages(lab.HostB)...); len(kept) > 0 {
 		t.Errorf("a restore has cast doubt on the images: %q", kept)
 	}
 
@@ -131,9 +131,9 @@ func TestRestore(t *testing.T) {
 			t.Fatalf("the restore has ended before %q: %v", step, cmd.Wait())
 		}
 		for _, kind := range []string{lab.CutPower, lab.Heal} {
-			for _, node := range both {
+			for _, host := range both {
 				if power {
-					fault(t, l, kind, node)
+					fault(t, l, kind, host)
 				}
 			}
 		}
@@ -144,29 +144,29 @@ func TestRestore(t *testing.T) {
 		if got != "monday" && (got != "friday" || i == 2) {
 			t.Fatalf("interrupted at %q, power cut %v: the guest has %q", step, power, got)
 		}
-		typed(t, l, lab.NodeA, "disk verify", "are equal")
+		typed(t, l, lab.HostA, "disk verify", "are equal")
 	}
 
 	write("sunday")
-	for _, node := range both {
-		fault(t, l, lab.CutPower, node)
+	for _, host := range both {
+		fault(t, l, lab.CutPower, host)
 	}
-	for _, node := range both {
-		must.OK(t, os.Remove(l.DiskImage(node)))
+	for _, host := range both {
+		must.OK(t, os.Remove(l.DiskImage(host)))
 	}
-	for _, node := range both {
-		fault(t, l, lab.Heal, node)
+	for _, host := range both {
+		fault(t, l, lab.Heal, host)
 	}
 	must.Come(t, "a node that misses the image", func() bool {
-		a, _ := run(lab.NodeA, "status")
-		b, _ := run(lab.NodeB, "status") // it may have taken over between the two cuts
+		a, _ := run(lab.HostA, "status")
+		b, _ := run(lab.HostB, "status") // it may have taken over between the two cuts
 		if !strings.Contains(a+b, "does not exist") {
 			return false
 		}
-		_, err := run(lab.NodeA, "restore", "guest", dir, "--check")
+		_, err := run(lab.HostA, "restore", "guest", dir, "--check")
 		return err == nil
 	})
-	works(lab.NodeA, "restore", "guest", dir, "--yes")
+	works(lab.HostA, "restore", "guest", dir, "--yes")
 	if got := day(); got != "monday" {
 		t.Errorf("after the loss of both images and a restore the guest has %q", got)
 	}

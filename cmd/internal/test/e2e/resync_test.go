@@ -28,8 +28,8 @@ func TestResync(t *testing.T) {
 	})
 	content := make([]byte, data)
 	rand.Read(content)
-	for _, node := range l.Nodes() { // faster than an emulated VM
-		writeImage(t, l.MoreImage(node, 0), 0, content)
+	for _, host := range l.Hosts() { // faster than an emulated VM
+		writeImage(t, l.MoreImage(host, 0), 0, content)
 	}
 	// The VM changes the pages of a file while its kernel writes them out, and never writes them
 	// again.
@@ -40,9 +40,9 @@ func TestResync(t *testing.T) {
 		done; rm busy*; sync`)
 	wantEqualImages(t, l)
 
-	powerCut := func(nodes ...string) {
-		cutPower(t, l, nil, nodes...)
-		if len(nodes) == 1 {
+	powerCut := func(hosts ...string) {
+		cutPower(t, l, nil, hosts...)
+		if len(hosts) == 1 {
 			time.Sleep(3 * time.Second) // until the other host has noticed
 		}
 		fault(t, l, lab.Heal, "")

@@ -15,8 +15,8 @@ func screens(t *testing.T, l *lab.Lab) {
 	before := status(t, l)
 	guest := func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil }
 	var pages []string
-	for _, node := range l.Nodes() {
-		pages = append(pages, pageURL(l, node)+"screen.html?pair="+before.Pair)
+	for _, host := range l.Hosts() {
+		pages = append(pages, pageURL(l, host)+"screen.html?pair="+before.Pair)
 	}
 	err := browse(t, l, servePages(t, l), browser.Script{
 		Name: "screen.mjs", Env: []string{"COLOD_PAGES=" + strings.Join(pages, " ")},

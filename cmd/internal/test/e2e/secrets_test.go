@@ -40,7 +40,7 @@ func TestSecrets(t *testing.T) {
 			}
 			// In memory, on disk and on the network.
 			secret := fmt.Sprintf("secret-%x-of-the-guest", time.Now().UnixNano())
-			wire := captureAt(t, l, lab.NodeA, "tcp port 7420")
+			wire := captureAt(t, l, lab.HostA, "tcp port 7420")
 			script := "i=0; while [ $i -lt 2000 ]; do echo " + secret + "; i=$((i+1)); done > /data/secret; sync; cat /data/secret"
 			argv := append(append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...), "root@"+image.GuestIPv4, script)
 			out, err := l.Command(t.Context(), lab.Client, argv...).Output()
@@ -79,7 +79,7 @@ func TestSecrets(t *testing.T) {
 func strangers(t *testing.T, l *lab.Lab, before *lab.Status) {
 	t.Helper()
 	var addr string
-	for line := range strings.Lines(readFile(filepath.Join(l.Dir(), lab.NodeA, "colod.yaml"))) {
+	for line := range strings.Lines(readFile(filepath.Join(l.Dir(), lab.HostA, "colod.yaml"))) {
 		if rest, ok := strings.CutPrefix(line, "listen: "); ok {
 			addr = strings.TrimSpace(rest)
 		}
@@ -88,7 +88,7 @@ func strangers(t *testing.T, l *lab.Lab, before *lab.Status) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, err := foreign.Issue(lab.NodeB, time.Hour)
+	id, err := foreign.Issue(lab.HostB, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func strangers(t *testing.T, l *lab.Lab, before *lab.Status) {
 	for _, class := range []peer.Class{peer.ClassCtl, peer.ClassNet, peer.ClassState, peer.ClassDisk} {
 		for _, who := range []string{"no certificate", "another authority's", "in clear"} {
 			var answer []byte
-			err := l.In(lab.NodeB, func() error {
+			err := l.In(lab.HostB, func() error {
 				c, err := net.DialTimeout("tcp", addr, 10*time.Second)
 				if err != nil {
 					return err
@@ -124,7 +124,7 @@ func strangers(t *testing.T, l *lab.Lab, before *lab.Status) {
 					return err
 				}
 				if who != "in clear" {
-					cfg := &tls.Config{RootCAs: pool, ServerName: lab.NodeA, MinVersion: tls.VersionTLS13}
+					cfg := &tls.Config{RootCAs: pool, ServerName: lab.HostA, MinVersion: tls.VersionTLS13}
 					if who == "another authority's" {
 						// Also where the server has said that it does not take it.
 						cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }

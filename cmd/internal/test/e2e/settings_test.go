@@ -66,12 +66,12 @@ func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel 
 	for name, content := range map[string]string{"a.iso": string(qemutest.MakeCD("a")), "b.iso": string(qemutest.MakeCD("b")), "secret": "sesame", "header": "X-Key: sesame"} {
 		must.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644))
 	}
-	for _, node := range l.Nodes() {
-		must.OK(t, reloadWith(t, l, node, func(text string) string { return text + fmt.Sprintf("accept: {files: [%q]}\n", dir) }))
-		if out, err := l.Command(t.Context(), node, "ip", "link", "add", "other0", "up", "type", "bridge").CombinedOutput(); err != nil {
+	for _, host := range l.Hosts() {
+		must.OK(t, reloadWith(t, l, host, func(text string) string { return text + fmt.Sprintf("accept: {files: [%q]}\n", dir) }))
+		if out, err := l.Command(t.Context(), host, "ip", "link", "add", "other0", "up", "type", "bridge").CombinedOutput(); err != nil {
 			t.Fatalf("another bridge: %s, %v", out, err)
 		}
-		hasVLANs = l.Command(t.Context(), node, "ip", "link", "set", "other0", "type", "bridge", "vlan_filtering", "1").Run() == nil
+		hasVLANs = l.Command(t.Context(), host, "ip", "link", "set", "other0", "type", "bridge", "vlan_filtering", "1").Run() == nil
 	}
 	return dir, kernel, hasVLANs
 }
@@ -82,7 +82,7 @@ func prepareEveryKey(t *testing.T, l *lab.Lab, own *config.Config) (dir, kernel 
 func TestEveryKey(t *testing.T) {
 	beside(t)
 	l := up(t, "keys", lab.Options{Disk: "32M"})
-	own, err := config.Load(filepath.Join(l.Dir(), lab.NodeA, "colod.yaml"))
+	own, err := config.Load(filepath.Join(l.Dir(), lab.HostA, "colod.yaml"))
 	must.OK(t, err)
 	name, ofVM := own.Pairs[0].Name, own.Pairs[0].ListValues()
 	dir, kernel, hasVLANs := prepareEveryKey(t, l, own)
@@ -94,18 +94,18 @@ func TestEveryKey(t *testing.T) {
 	keys = append(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !costs(key) }), slices.DeleteFunc(keys, costs)...)
 
 	s := begin(t, l, working, ordinary()...)
-	now := awaitPairProtected(t, l, lab.NodeA, name, 0)
+	now := awaitPairProtected(t, l, lab.HostA, name, 0)
 	for i, key := range keys {
 		if values[key] == nil {
 			t.Errorf("%s has no value in listNewValues", key)
 			continue
 		}
-		node, class, before := l.Nodes()[i%2], policy.FindEffect(key).When, now
+		host, class, before := l.Hosts()[i%2], policy.FindEffect(key).When, now
 		settings, set := append([]string{key + "=" + values[key][0]}, values[key][1:]...), []string{"set"}
 		if _, is := ofVM[key]; is {
 			set = append(set, name)
 		}
-		out, err := l.Command(t.Context(), node, slices.Concat([]string{program}, set, settings, []string{"--socket", l.Socket(node)})...).CombinedOutput()
+		out, err := l.Command(t.Context(), host, slices.Concat([]string{program}, set, settings, []string{"--socket", l.Socket(host)})...).CombinedOutput()
 		if key == "network.vlan" && !hasVLANs && strings.Contains(string(out), "VLAN") && err != nil {
 			t.Logf("%-32s %-13s refused, because this kernel's bridges have no VLANs", key, class)
 			continue
@@ -117,7 +117,7 @@ func TestEveryKey(t *testing.T) {
 		if costs(key) {
 			after = before.Generation
 		}
-		now = awaitPairProtected(t, l, lab.NodeA, name, after)
+		now = awaitPairProtected(t, l, lab.HostA, name, after)
 		if len(set) > 1 && (class == policy.AtOnce || class == policy.NextCopy) {
 			now = awaitCheckpoint(t, l, name, before)
 		}
@@ -135,11 +135,11 @@ func TestEveryKey(t *testing.T) {
 				key, _, _ := strings.Cut(setting, "=")
 				set = append(set, "--unset", key)
 			}
-			must.OK(t, l.Operate(t.Context(), node, set...))
+			must.OK(t, l.Operate(t.Context(), host, set...))
 		}
 	}
-	fault(t, l, lab.KillQEMU, lab.NodeA)
-	awaitPairProtected(t, l, lab.NodeB, name, now.Generation)
+	fault(t, l, lab.KillQEMU, lab.HostA)
+	awaitPairProtected(t, l, lab.HostB, name, now.Generation)
 	t.Logf("%d keys; clients waited %.0f ms at most", len(keys), silence(finished(t, s)))
 }
 
@@ -148,7 +148,7 @@ func TestEveryKey(t *testing.T) {
 func awaitCheckpoint(t *testing.T, l *lab.Lab, name string, since api.PairStatus) (now api.PairStatus) {
 	t.Helper()
 	must.Come(t, "a checkpoint", func() bool {
-		now = awaitPairProtected(t, l, lab.NodeA, name, 0)
+		now = awaitPairProtected(t, l, lab.HostA, name, 0)
 		return now.Checkpoints.Count > since.Checkpoints.Count || now.Generation != since.Generation
 	})
 	return now

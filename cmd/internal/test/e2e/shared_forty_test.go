@@ -28,7 +28,7 @@ func TestFailoversInARow(t *testing.T) {
 		// Daemons live on in most rounds, or nothing could be said about their growth.
 		kind := []string{lab.KillQEMU, "failover", lab.KillQEMU, "failover", lab.KillQEMU}[i%5]
 		if i%20 == 12 {
-			kind = lab.KillNode
+			kind = lab.KillHost
 		}
 		took[kind]++
 		var err error
@@ -44,7 +44,7 @@ func TestFailoversInARow(t *testing.T) {
 		if after.Speaker == before.Speaker {
 			t.Errorf("round %d, %s: %s speaks again after %v: %s", i+1, kind, after.Speaker, d, after.Reason)
 		}
-		if kind == lab.KillNode {
+		if kind == lab.KillHost {
 			fault(t, l, lab.Heal, "")
 		}
 		agains = append(agains, float64(again(t, l).Milliseconds()))
@@ -61,10 +61,10 @@ func TestFailoversInARow(t *testing.T) {
 	if !long {
 		t.Logf("%d rounds are too few to find a leak: make campaign TEST=%s", n, t.Name())
 	}
-	for node, u := range usage.Summary() {
-		t.Logf("colod on %s: %+v", node, u)
+	for host, u := range usage.Summary() {
+		t.Logf("colod on %s: %+v", host, u)
 		for _, g := range u.Growth {
-			t.Errorf("colod on %s grows: %s", node, g)
+			t.Errorf("colod on %s grows: %s", host, g)
 		}
 	}
 	record(t, map[string]any{"failovers": n, "kinds": took, "gap_ms": gaps, "protected_ms": agains, "usage": usage.Summary()})

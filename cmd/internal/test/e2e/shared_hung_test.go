@@ -34,9 +34,9 @@ func TestHungVM(t *testing.T) {
 			giveUpIfFailed(t, l)
 			gap, longest := watched(t, l, load(), 3*time.Second, func(mark func()) {
 				before := status(t, l)
-				node := before.Speaker
+				host := before.Speaker
 				if c.secondary {
-					node = other(node)
+					host = other(host)
 				}
 				done := make(chan struct{})
 				close(done)
@@ -51,7 +51,7 @@ func TestHungVM(t *testing.T) {
 					}()
 					time.Sleep(20 * time.Millisecond)
 				}
-				fault(t, l, lab.FreezeQEMU, node)
+				fault(t, l, lab.FreezeQEMU, host)
 				mark()
 				after, d := awaitPrimary(t, l, before)
 				t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)

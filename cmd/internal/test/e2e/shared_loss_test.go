@@ -95,20 +95,20 @@ func replicating(st *lab.Status) bool {
 	return st.State == "protected" || st.State == "checkpointing"
 }
 
-func fault(t *testing.T, l *lab.Lab, kind, node string) {
+func fault(t *testing.T, l *lab.Lab, kind, host string) {
 	t.Helper()
-	said, err := l.Fault(t.Context(), kind, node)
+	said, err := l.Fault(t.Context(), kind, host)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Log(said)
 }
 
-func other(node string) string {
-	if node == lab.NodeA {
-		return lab.NodeB
+func other(host string) string {
+	if host == lab.HostA {
+		return lab.HostB
 	}
-	return lab.NodeA
+	return lab.HostA
 }
 
 // takeover measures, by the survivor's own events, how long after the kill the survivor knew of it,
@@ -180,7 +180,7 @@ func campaign(t *testing.T, kind string, n int, victim func(*lab.Status) string)
 			if gap > slowestTakeoverMS {
 				t.Errorf("clients heard nothing for %.0f ms after the loss, want at most %d", gap, slowestTakeoverMS)
 			}
-			if kind == lab.KillNode {
+			if kind == lab.KillHost {
 				fault(t, l, lab.Heal, "")
 			}
 			t.Logf("clients heard nothing for %.0f ms; longest pause until the new twin was there: %.0f ms", gap, longest)
@@ -216,11 +216,11 @@ func TestLossOfSecondary(t *testing.T) {
 	campaign(t, lab.KillQEMU, rounds(1, 20), func(st *lab.Status) string { return other(st.Speaker) })
 }
 
-// TestLossOfNode loses the primary's whole host, of which nobody is told: the
+// TestLossOfHost loses the primary's whole host, of which nobody is told: the
 // connections just fall silent.
-func TestLossOfNode(t *testing.T) {
+func TestLossOfHost(t *testing.T) {
 	sharing(t)
-	campaign(t, lab.KillNode, rounds(2, 20), func(st *lab.Status) string { return st.Speaker })
+	campaign(t, lab.KillHost, rounds(2, 20), func(st *lab.Status) string { return st.Speaker })
 }
 
 // TestOtherFaults breaks what is around the QEMUs; in each case the clients go on, and after
@@ -234,8 +234,8 @@ func TestOtherFaults(t *testing.T) {
 		slow      bool // in the full campaign only: found out by a deadline of many seconds, or shown by another test too
 		mend      string
 	}{
-		{kind: lab.KillNode, slow: true, mend: lab.Heal},
-		{kind: lab.KillNode, secondary: true, slow: true, mend: lab.Heal},
+		{kind: lab.KillHost, slow: true, mend: lab.Heal},
+		{kind: lab.KillHost, secondary: true, slow: true, mend: lab.Heal},
 		{kind: lab.KillColod, mend: lab.Heal},
 		{kind: lab.KillColod, secondary: true, slow: true, mend: lab.Heal},
 		{kind: lab.Partition, wire: true, slow: true, mend: lab.Heal},
@@ -256,13 +256,13 @@ func TestOtherFaults(t *testing.T) {
 			giveUpIfFailed(t, l)
 			gap, longest := watched(t, l, load(), 3*time.Second, func(mark func()) {
 				before := status(t, l)
-				node := before.Speaker
+				host := before.Speaker
 				if f.secondary {
-					node = other(node)
+					host = other(host)
 				} else if f.wire {
-					node = ""
+					host = ""
 				}
-				fault(t, l, f.kind, node)
+				fault(t, l, f.kind, host)
 				mark()
 				after, d := awaitPrimary(t, l, before)
 				t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
@@ -283,7 +283,7 @@ func TestStatus(t *testing.T) {
 	sharing(t)
 	l := protected(t)
 	st := status(t, l)
-	if !replicating(st) || (st.Speaker != lab.NodeA && st.Speaker != lab.NodeB) || st.Generation == 0 || st.Mode != "lockstep" || st.Reason == "" {
+	if !replicating(st) || (st.Speaker != lab.HostA && st.Speaker != lab.HostB) || st.Generation == 0 || st.Mode != "lockstep" || st.Reason == "" {
 		t.Errorf("status: %+v", st)
 	}
 	out, errs, err := colod(t, "lab", "status", "--json", "--name", l.Name)

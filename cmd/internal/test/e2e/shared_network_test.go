@@ -25,11 +25,11 @@ func TestClientsNetwork(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := before.Speaker
+	host := before.Speaker
 
 	remake := "ip link del br0 && ip link add br0 type bridge mcast_snooping 0 forward_delay 0 && ip link set lan0 master br0 && ip link set br0 up"
 	unbroken(t, s, "before")
-	if out, err := l.Command(t.Context(), node, "sh", "-c", remake).CombinedOutput(); err != nil {
+	if out, err := l.Command(t.Context(), host, "sh", "-c", remake).CombinedOutput(); err != nil {
 		t.Fatalf("make the bridge again: %v: %s", err, out)
 	}
 	quiet := pause(t, s)
@@ -46,12 +46,12 @@ func TestClientsNetwork(t *testing.T) {
 	if before, err = l.Status(ctx); err != nil {
 		t.Fatal(err)
 	}
-	node = before.Speaker
+	host = before.Speaker
 	unbroken(t, s, "before the cable is pulled")
-	if _, err := l.Fault(ctx, lab.CutLAN, node); err != nil {
+	if _, err := l.Fault(ctx, lab.CutLAN, host); err != nil {
 		t.Fatal(err)
 	}
-	for now := before; now.Speaker == node || now.Speaker == ""; {
+	for now := before; now.Speaker == host || now.Speaker == ""; {
 		if now, err = l.Status(ctx); err != nil && ctx.Err() != nil {
 			t.Fatalf("the guest stays on the node without a cable: %v", err)
 		}
@@ -68,7 +68,7 @@ func TestClientsNetwork(t *testing.T) {
 	if err := l.AwaitState(ctx, "protected"); err != nil {
 		t.Fatal(err)
 	}
-	out, err := l.Command(t.Context(), node, program, "migrate", "guest", "--socket", l.Socket(node)).CombinedOutput()
+	out, err := l.Command(t.Context(), host, program, "migrate", "guest", "--socket", l.Socket(host)).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "lan0 has no carrier") {
 		t.Errorf("a switchover to the node without a cable: %v: %s", err, out)
 	}
@@ -80,8 +80,8 @@ func TestClientsNetwork(t *testing.T) {
 // hasLostNetwork reports whether a host's network counts as lost. That outlasts its repair, which
 // the status shows at once.
 func hasLostNetwork(l *lab.Lab) bool {
-	return slices.ContainsFunc(l.Nodes(), func(node string) bool {
-		log := readFile(filepath.Join(l.Dir(), node, "colod.log"))
+	return slices.ContainsFunc(l.Hosts(), func(host string) bool {
+		log := readFile(filepath.Join(l.Dir(), host, "colod.log"))
 		return strings.LastIndex(log, "clients cannot reach the VM on this host") > strings.LastIndex(log, "clients can reach the VM on this host again")
 	})
 }

@@ -27,10 +27,10 @@ func secondaryUnheard(st *lab.Status) lab.Fault {
 	return lab.Fault{Kind: lab.Partition, From: st.Standby}
 }
 func primaryAlone(st *lab.Status) lab.Fault {
-	return lab.Fault{Kind: lab.Isolate, Node: st.Speaker, Path: lab.AllPaths}
+	return lab.Fault{Kind: lab.Isolate, Host: st.Speaker, Path: lab.AllPaths}
 }
 func secondaryAlone(st *lab.Status) lab.Fault {
-	return lab.Fault{Kind: lab.Isolate, Node: st.Standby, Path: lab.AllPaths}
+	return lab.Fault{Kind: lab.Isolate, Host: st.Standby, Path: lab.AllPaths}
 }
 func witnessKilled(*lab.Status) *lab.Fault {
 	return &lab.Fault{Kind: lab.StopWitness, Path: lab.AllPaths}
@@ -174,8 +174,8 @@ func quiet(t *testing.T, l *lab.Lab, w *wiretap.Observer) {
 	t.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		speaking := ""
-		for _, n := range lab.Nodes {
-			st, err := l.NodeStatus(t.Context(), n)
+		for _, n := range lab.Hosts {
+			st, err := l.HostStatus(t.Context(), n)
 			if err == nil && (st.State == "protected" || st.State == "checkpointing" || st.State == "solo" || st.State == "promoting") {
 				speaking += " " + n + " is " + st.State + ": " + st.Reason
 			}

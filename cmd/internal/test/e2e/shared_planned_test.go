@@ -44,7 +44,7 @@ var operations = []operation{
 // none is the column without a fault.
 const none = "none"
 
-var plannedFaults = []string{none, lab.KillQEMU, lab.KillNode, lab.KillColod, lab.Partition}
+var plannedFaults = []string{none, lab.KillQEMU, lab.KillHost, lab.KillColod, lab.Partition}
 
 // cell is what came of one operation under one fault.
 type cell struct {
@@ -129,7 +129,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 		time.Sleep(delay)
 		f := lab.Fault{Kind: kind, Path: lab.AllPaths}
 		if kind != lab.Partition {
-			f.Node = before.Speaker
+			f.Host = before.Speaker
 		}
 		broken = time.Now()
 		if said, err := l.Break(t.Context(), f); err != nil {
@@ -189,7 +189,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 		finished(t, session)
 	}
 	if after.State == "stopped" {
-		for _, n := range l.Nodes() {
+		for _, n := range l.Hosts() {
 			if pid, err := l.FindQEMU(n); err == nil {
 				t.Errorf("the guest was ended, and process %d of node %s still runs it", pid, n)
 			}
@@ -235,8 +235,8 @@ func settled(t *testing.T, l *lab.Lab, op operation, opErr error) *lab.Status {
 	for deadline := time.Now().Add(4 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		var states []string
 		var last *lab.Status
-		for _, n := range lab.Nodes {
-			st, err := l.NodeStatus(t.Context(), n)
+		for _, n := range lab.Hosts {
+			st, err := l.HostStatus(t.Context(), n)
 			if err != nil {
 				states = append(states, "silent")
 				continue
@@ -269,7 +269,7 @@ func settled(t *testing.T, l *lab.Lab, op operation, opErr error) *lab.Status {
 // the VM ran on, in ms; 0 for what did not happen.
 func reaction(t *testing.T, l *lab.Lab, broken time.Time) (known, alone float64) {
 	t.Helper()
-	for _, n := range lab.Nodes {
+	for _, n := range lab.Hosts {
 		// The past comes at once; the stream then waits for what is to come.
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		err := l.Events(ctx, n, func(e api.Event) bool {

@@ -85,19 +85,19 @@ func TestFrozenColod(t *testing.T) {
 				giveUpIfFailed(t, l)
 				watch(t, l)
 				before := status(t, l)
-				node := before.Speaker
+				host := before.Speaker
 				if secondary {
-					node = before.Standby
+					host = before.Standby
 				}
 				gap, _ := watched(t, l, load(), 2*time.Second, func(mark func()) {
-					fault(t, l, lab.FreezeColod, node)
+					fault(t, l, lab.FreezeColod, host)
 					mark()
 					after, d := awaitPrimary(t, l, before)
 					t.Logf("%s -> %s after %v: %s", before.Speaker, after.Speaker, d.Round(time.Millisecond), after.Reason)
-					if after.Speaker == node {
-						t.Errorf("%s speaks although its colod stands still", node)
+					if after.Speaker == host {
+						t.Errorf("%s speaks although its colod stands still", host)
 					}
-					fault(t, l, lab.ThawColod, node)
+					fault(t, l, lab.ThawColod, host)
 					t.Logf("protected again after %v", again(t, l).Round(time.Millisecond))
 				})
 				gaps = append(gaps, gap)

@@ -28,7 +28,7 @@ func TestSlowCopy(t *testing.T) {
 	}
 
 	fault(t, l, lab.FreezeQEMU, last)
-	fault(t, l, lab.KillNode, lost)
+	fault(t, l, lab.KillHost, lost)
 	time.Sleep(heartbeatTimeout + slow)
 	fault(t, l, lab.ThawQEMU, last)
 	goesOn("when its last copy was slow to take over")
@@ -50,7 +50,7 @@ func TestSlowCopy(t *testing.T) {
 
 	fault(t, l, lab.FreezeQEMU, lost)
 	before := status(t, l)
-	fault(t, l, lab.KillNode, last)
+	fault(t, l, lab.KillHost, last)
 	awaitPrimary(t, l, before) // the copy is to take over, and dies before it can
 	fault(t, l, lab.KillQEMU, lost)
 	if err := l.AwaitGuest(ctx); err != nil {

@@ -124,10 +124,10 @@ var unready = []struct {
 			}
 			_, err = c.UserGrantRole(ctx, "root", "root")
 			errs = append(errs, err, grant(ctx, c, clientv3.PermissionType(clientv3.PermRead)))
-			for _, node := range l.Nodes() {
-				_, err := c.UserAddWithOptions(ctx, node, "", &clientv3.UserAddOptions{NoPassword: true})
+			for _, host := range l.Hosts() {
+				_, err := c.UserAddWithOptions(ctx, host, "", &clientv3.UserAddOptions{NoPassword: true})
 				errs = append(errs, err)
-				_, err = c.UserGrantRole(ctx, node, "colod")
+				_, err = c.UserGrantRole(ctx, host, "colod")
 				errs = append(errs, err)
 			}
 			_, err = c.AuthEnable(ctx)
@@ -189,14 +189,14 @@ func TestWitnessNotReady(t *testing.T) {
 			var told time.Duration
 			gap, _ := watched(t, l, load(), 2*time.Second, func(mark func()) {
 				before := status(t, l)
-				for _, n := range l.Nodes() { // the state before this one may still be in the status
+				for _, n := range l.Hosts() { // the state before this one may still be in the status
 					awaitWitness(ctx, t, l, n, "ok", "")
 				}
 				if err := c.begin(ctx, l, root); err != nil {
 					t.Fatal(err)
 				}
 				began := time.Now()
-				for _, n := range l.Nodes() {
+				for _, n := range l.Hosts() {
 					awaitWitness(ctx, t, l, n, "failed", c.says)
 				}
 				told = time.Since(began)
@@ -205,7 +205,7 @@ func TestWitnessNotReady(t *testing.T) {
 				}
 				fault(t, l, lab.KillQEMU, before.Speaker)
 				time.Sleep(2 * time.Second) // nobody may speak meanwhile
-				if now, err := l.NodeStatus(ctx, before.Standby); err != nil || now.State != "claiming" {
+				if now, err := l.HostStatus(ctx, before.Standby); err != nil || now.State != "claiming" {
 					t.Errorf("without the record the other node is %+v, %v", now, err)
 				}
 				mark()
@@ -230,22 +230,22 @@ func TestWitnessNotReady(t *testing.T) {
 }
 
 // awaitWitness waits until a host's status says that the witness is in the state, and why.
-func awaitWitness(ctx context.Context, t *testing.T, l *lab.Lab, node, state, why string) {
+func awaitWitness(ctx context.Context, t *testing.T, l *lab.Lab, host, state, why string) {
 	t.Helper()
 	for {
-		st, err := api.NewClient(l.Socket(node)).Status(ctx)
+		st, err := api.NewClient(l.Socket(host)).Status(ctx)
 		if err == nil {
 			for _, p := range st.Supervision {
 				if p.Part == "arbiter" && p.State == state {
 					if !strings.Contains(p.Reason, why) {
-						t.Errorf("%s says %q, want %q", node, p.Reason, why)
+						t.Errorf("%s says %q, want %q", host, p.Reason, why)
 					}
 					return
 				}
 			}
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("the status of %s does not say that the arbiter is %s: %v", node, state, err)
+			t.Fatalf("the status of %s does not say that the arbiter is %s: %v", host, state, err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

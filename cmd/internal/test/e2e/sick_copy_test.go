@@ -24,8 +24,8 @@ func TestDiskBusyOnBothHosts(t *testing.T) {
 	s.typeCommand(t, "set", "guest", "keep_slow_secondary=true")
 	s.load.start()
 	s.load.measureFor(t, sickWindow) // an emulator translates the load's code first
-	for _, host := range s.Nodes() {
-		_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: host, Delay: time.Second})
+	for _, host := range s.Hosts() {
+		_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Host: host, Delay: time.Second})
 		must.OK(t, err)
 	}
 	span, kept := need.Amount(35*time.Second, 2*time.Minute), time.Duration(0)

@@ -35,7 +35,7 @@ func (s *sickLab) sicken(t *testing.T, c sickCase, host string) {
 		s.runUntilHealed(t, func(ctx context.Context) { s.stutter(ctx, host) })
 		return
 	}
-	f := lab.Fault{Kind: c.findFault(), Node: host, Disk: c.part}
+	f := lab.Fault{Kind: c.findFault(), Host: host, Disk: c.part}
 	if c.sickness == copying {
 		f.Delay = spinningDelay
 	}
@@ -74,7 +74,7 @@ func (s *sickLab) runUntilHealed(t *testing.T, run func(context.Context)) {
 
 // healHosts repairs all parts of both hosts, and leaves the witness as it is.
 func (s *sickLab) healHosts(t *testing.T) {
-	for _, host := range s.Nodes() {
+	for _, host := range s.Hosts() {
 		fault(t, s.Lab, lab.Heal, host)
 	}
 	for _, end := range s.programs {

@@ -94,7 +94,7 @@ func (s *sickLab) enterState(t *testing.T, state string) (whenSick, whenWell fun
 	case "protected":
 		return nothing, nothing
 	}
-	fault(t, s.Lab, lab.KillNode, s.secondary)
+	fault(t, s.Lab, lab.KillHost, s.secondary)
 	awaitAlone(t, s.Lab, s.primary)
 	if state == "unprotected" {
 		return nothing, nothing
@@ -363,7 +363,7 @@ func TestDiskSpinning(t *testing.T) {
 	needLab(t)
 	s := upSickLab(t)
 	before := status(t, s.Lab)
-	_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Node: other(before.Speaker), Delay: spinningDelay})
+	_, err := s.Break(t.Context(), lab.Fault{Kind: lab.SlowDisk, Host: other(before.Speaker), Delay: spinningDelay})
 	must.OK(t, err)
 	span, rounds := need.Amount(time.Minute, 5*time.Minute), 0
 	for began := time.Now(); time.Since(began) < span; rounds++ {

@@ -19,7 +19,7 @@ import (
 // hosts print the same events.
 func TestSitePage(t *testing.T) {
 	beside(t)
-	l := up(t, "page", lab.Options{Disk: "64M", Agent: true, Witness: "etcd", Nodes: 3, Registered: true})
+	l := up(t, "page", lab.Options{Disk: "64M", Agent: true, Witness: "etcd", Hosts: 3, Registered: true})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
@@ -28,17 +28,17 @@ func TestSitePage(t *testing.T) {
 	st := status(t, l)
 	for i, name := range []string{"mail", "wiki"} { // they have no system: their firmware looks for one
 		var entry string
-		must.OK(t, reloadWith(t, l, lab.NodeA, func(text string) string {
+		must.OK(t, reloadWith(t, l, lab.HostA, func(text string) string {
 			accel, _ := l.Accel()
 			entry = fmt.Sprintf("  - name: %s\n%s    network: {bridge: %s, tap: %[1]s0, mac: \"52:54:00:99:99:0%[4]d\"}\n"+
 				"    vm: {accel: %s, cpu: %q, memory: 64M, grace: 0s, env: {LD_PRELOAD: %q}}\n",
 				name, regexp.MustCompile(`    nodes:\n(      - .*\n)+`).FindString(text), lab.Bridge, i, accel, l.CPU(), l.Shim())
 			return text + entry
 		}))
-		must.OK(t, reloadWith(t, l, lab.NodeB, func(text string) string { return text + entry }))
-		awaitPairProtected(t, l, lab.NodeA, name, 0)
+		must.OK(t, reloadWith(t, l, lab.HostB, func(text string) string { return text + entry }))
+		awaitPairProtected(t, l, lab.HostA, name, 0)
 	}
-	runProgram(t, program, "set", "backup.to="+t.TempDir(), "--socket", l.Socket(lab.NodeA))
+	runProgram(t, program, "set", "backup.to="+t.TempDir(), "--socket", l.Socket(lab.HostA))
 	token := servePages(t, l)
 	s := begin(t, l, nil, client.Load{Kind: client.Echo, Rate: 32 << 10}, client.Load{Kind: client.Random, Size: 2000, Rate: 1})
 	err := browse(t, l, token, browser.Script{
@@ -48,7 +48,7 @@ func TestSitePage(t *testing.T) {
 			"COLOD_URL=" + pageURL(l, other(st.Speaker)), "COLOD_SPARE_URL=" + pageURL(l, "c"), "COLOD_PRIMARY_URL=" + pageURL(l, st.Speaker),
 		},
 		Answers: browser.Answers{
-			"kill host":       func(node string) (string, error) { return l.Fault(t.Context(), lab.KillNode, node) },
+			"kill host":       func(host string) (string, error) { return l.Fault(t.Context(), lab.KillHost, host) },
 			"heal":            func(string) (string, error) { return l.Fault(t.Context(), lab.Heal, "") },
 			"await the guest": func(string) (string, error) { return "", l.AwaitGuest(t.Context()) },
 			"maintenance": func(why string) (string, error) {
@@ -68,16 +68,16 @@ func TestSitePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listEvents := func(node string) string {
-		out, errs, err := colod(t, "events", "--socket", l.Socket(node))
+	listEvents := func(host string) string {
+		out, errs, err := colod(t, "events", "--socket", l.Socket(host))
 		if err != nil {
-			t.Fatalf("colod events on %s: %v: %s", node, err, errs)
+			t.Fatalf("colod events on %s: %v: %s", host, err, errs)
 		}
 		return out
 	}
-	a, b := listEvents(lab.NodeA), listEvents(lab.NodeB)
+	a, b := listEvents(lab.HostA), listEvents(lab.HostB)
 	for end := time.Now().Add(time.Minute); a != b && time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // a sentence may be on its way
-		a, b = listEvents(lab.NodeA), listEvents(lab.NodeB)
+		a, b = listEvents(lab.HostA), listEvents(lab.HostB)
 	}
 	if a != b || strings.Count(a, "stopped answering. Clients waited") < 3 {
 		t.Errorf("the events differ, or lack a takeover; b has:\n%s", b)

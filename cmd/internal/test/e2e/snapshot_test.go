@@ -74,7 +74,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	if got := log(); got != old {
 		t.Fatalf("after the rollback the guest has %q, want %q", got, old)
 	}
-	typed(t, l, lab.NodeA, "disk verify", "are equal")
+	typed(t, l, lab.HostA, "disk verify", "are equal")
 
 	var cuts []string
 	if long {
@@ -86,15 +86,15 @@ func backInTime(t *testing.T, l *lab.Lab) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		_, err := api.NewClient(l.Socket(st.Speaker)).Rollback(ctx, st.Pair, replaced.Name, api.RollbackRequest{}, func(p api.SnapshotProgress) {
 			if strings.HasPrefix(p.What, at) {
-				powerOff(t, l, []string{lab.NodeA, lab.NodeB})
+				powerOff(t, l, []string{lab.HostA, lab.HostB})
 				cancel(cut)
 			}
 		})
 		if !errors.Is(context.Cause(ctx), cut) {
 			t.Fatalf("the rollback ended before the power was cut: %v\n%s", err, l.Logs(60))
 		}
-		for _, node := range []string{lab.NodeA, lab.NodeB} {
-			fault(t, l, lab.Heal, node)
+		for _, host := range []string{lab.HostA, lab.HostB} {
+			fault(t, l, lab.Heal, host)
 		}
 		if err := l.AwaitGuest(t.Context()); err != nil {
 			t.Fatalf("power cut at %q: %v\n%s", at, err, l.Logs(80))
@@ -103,6 +103,6 @@ func backInTime(t *testing.T, l *lab.Lab) {
 		if got := log(); got != updated && (got != old || at == "starting the VM") {
 			t.Errorf("power cut at %q: the guest has %q, want %q", at, got, updated)
 		}
-		typed(t, l, lab.NodeA, "disk verify", "are equal")
+		typed(t, l, lab.HostA, "disk verify", "are equal")
 	}
 }

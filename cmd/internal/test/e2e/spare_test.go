@@ -33,26 +33,26 @@ func awaitRoles(t *testing.T, l *lab.Lab, primary, secondary string) *lab.Status
 // is refused with a reason.
 func TestSpare(t *testing.T) {
 	beside(t)
-	l := up(t, "spare", lab.Options{Nodes: 3, Witness: "etcd", Members: 1, Paths: 2})
+	l := up(t, "spare", lab.Options{Hosts: 3, Witness: "etcd", Members: 1, Paths: 2})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
 		}
 	})
 	watch(t, l)
-	awaitRoles(t, l, lab.NodeA, "")
+	awaitRoles(t, l, lab.HostA, "")
 	s := begin(t, l, working, ordinary()...)
 	check := func(what string) {
 		t.Helper()
 		t.Logf("%s: clients heard nothing for %.0f ms", what, silence(unbroken(t, s, what)))
 	}
 	first := status(t, l)
-	spare := thirdNode(first)
+	spare := thirdHost(first)
 
 	// A host whose QEMU is of an older major version cannot take the VM: it is refused, and told
 	// why.
 	mend := foreignQEMU(t, l, spare)
-	fault(t, l, lab.KillNode, first.Standby)
+	fault(t, l, lab.KillHost, first.Standby)
 	var told string
 	for deadline := time.Now().Add(3 * time.Minute); !strings.Contains(told, "QEMU 6.1 there"); time.Sleep(100 * time.Millisecond) {
 		st, err := l.Status(t.Context())
@@ -76,7 +76,7 @@ func TestSpare(t *testing.T) {
 
 	// The primary goes too: the former spare has the VM now, and the first one that comes back
 	// protects it.
-	fault(t, l, lab.KillNode, first.Speaker)
+	fault(t, l, lab.KillHost, first.Speaker)
 	awaitPrimary(t, l, st)
 	check("the speaker's node lost")
 	fault(t, l, lab.Heal, first.Standby)
@@ -87,7 +87,7 @@ func TestSpare(t *testing.T) {
 	// With all three there, the loss of the secondary's host costs no wait for its return.
 	awaitPeers(t, l, first.Speaker)
 	start = time.Now()
-	fault(t, l, lab.KillNode, st.Standby)
+	fault(t, l, lab.KillHost, st.Standby)
 	awaitRoles(t, l, spare, first.Speaker)
 	t.Logf("node %s took the place of %s %v after its loss", first.Speaker, st.Standby, time.Since(start).Round(time.Millisecond))
 	check("the next secondary's node lost")
@@ -95,9 +95,9 @@ func TestSpare(t *testing.T) {
 	finished(t, s)
 }
 
-// thirdNode is the host that has no role.
-func thirdNode(st *lab.Status) string {
-	for _, n := range []string{lab.NodeA, lab.NodeB, lab.NodeC} {
+// thirdHost is the host that has no role.
+func thirdHost(st *lab.Status) string {
+	for _, n := range []string{lab.HostA, lab.HostB, lab.HostC} {
 		if n != st.Speaker && n != st.Standby {
 			return n
 		}
@@ -107,11 +107,11 @@ func thirdNode(st *lab.Status) string {
 
 // foreignQEMU lets a host's QEMU say that it is of version 6.1, and returns
 // what lets it speak the truth again.
-func foreignQEMU(t *testing.T, l *lab.Lab, node string) (mend func()) {
+func foreignQEMU(t *testing.T, l *lab.Lab, host string) (mend func()) {
 	t.Helper()
-	config := filepath.Join(l.Dir(), node, "colod.yaml")
+	config := filepath.Join(l.Dir(), host, "colod.yaml")
 	original := readFile(config)
-	script := filepath.Join(l.Dir(), node, "qemu")
+	script := filepath.Join(l.Dir(), host, "qemu")
 	if err := os.WriteFile(script, []byte("#!/bin/sh\n[ \"$1\" = -version ] && echo 'QEMU emulator version 6.1' && exit\nexec qemu-system-x86_64 \"$@\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func foreignQEMU(t *testing.T, l *lab.Lab, node string) (mend func()) {
 		if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		fault(t, l, lab.RestartColod, node)
+		fault(t, l, lab.RestartColod, host)
 	}
 	changed := strings.Replace(original, "    vm:\n", "    vm:\n      qemu: "+script+"\n", 1)
 	if changed == original {
@@ -131,18 +131,18 @@ func foreignQEMU(t *testing.T, l *lab.Lab, node string) (mend func()) {
 
 // awaitPeers waits until a host that was started again is ready for a copy of the VM, and the
 // primary knows.
-func awaitPeers(t *testing.T, l *lab.Lab, node string) {
+func awaitPeers(t *testing.T, l *lab.Lab, host string) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		st, err := l.NodeStatus(t.Context(), node)
+		st, err := l.HostStatus(t.Context(), host)
 		if err == nil && st.State == "standby" {
-			if primary, err := l.NodeStatus(t.Context(), st.Speaker); err == nil &&
-				slices.ContainsFunc(primary.Peers, func(p api.Peer) bool { return p.Node == node && p.Up }) {
+			if primary, err := l.HostStatus(t.Context(), st.Speaker); err == nil &&
+				slices.ContainsFunc(primary.Peers, func(p api.Peer) bool { return p.Node == host && p.Up }) {
 				return
 			}
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("node %s does not stand by: %+v, %v", node, st, err)
+			t.Fatalf("node %s does not stand by: %+v, %v", host, st, err)
 		}
 	}
 }

@@ -16,10 +16,10 @@ import (
 	"colod/internal/test/transcript"
 )
 
-// otherNode swaps the names of the two hosts.
-func otherNode(s string) string { return map[string]string{"a": "b", "b": "a"}[s] }
+// otherHost swaps the names of the two hosts.
+func otherHost(s string) string { return map[string]string{"a": "b", "b": "a"}[s] }
 
-var nodeName = regexp.MustCompile(`\b[ab]\b`)
+var hostName = regexp.MustCompile(`\b[ab]\b`)
 
 // lowOnSpace is what a host's verdict adds if the disk of this machine is nearly full.
 const lowOnSpace = ", low on space"
@@ -60,7 +60,7 @@ func TestTranscripts(t *testing.T) {
 		out := strings.ReplaceAll(string(b), "checkpointing", "protected")
 		out = pairName.ReplaceAllString(out, "web1")
 		if primary != "a" {
-			out = nodeName.ReplaceAllStringFunc(out, otherNode)
+			out = hostName.ReplaceAllStringFunc(out, otherHost)
 		}
 		out = strings.ReplaceAll(out, lowOnSpace, "")
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -19,38 +19,38 @@ func TestUpgradeOfSite(t *testing.T) {
 	needLab(t) // and no other lab beside it
 	old := filepath.Join(t.TempDir(), "old")
 	buildRelease(t, chooseBase(), old)
-	t.Run("two-hosts", func(t *testing.T) { upgradeSite(t, old, lab.NodeA, lab.NodeB) })
-	t.Run("three-hosts", func(t *testing.T) { upgradeSite(t, old, lab.NodeA, lab.NodeB, lab.NodeC) })
+	t.Run("two-hosts", func(t *testing.T) { upgradeSite(t, old, lab.HostA, lab.HostB) })
+	t.Run("three-hosts", func(t *testing.T) { upgradeSite(t, old, lab.HostA, lab.HostB, lab.HostC) })
 }
 
 // upgradeSite takes a site from the program old to this version.
 func upgradeSite(t *testing.T, old string, hosts ...string) {
 	dir, at := t.TempDir(), map[string]string{}
-	for _, node := range hosts {
-		at[node] = filepath.Join(dir, node)
-		install(t, old, at[node])
+	for _, host := range hosts {
+		at[host] = filepath.Join(dir, host)
+		install(t, old, at[host])
 	}
-	l := up(t, "upsite", lab.Options{Nodes: len(hosts), VMs: 4, Defaults: true, Disk: "64M", Releases: at})
+	l := up(t, "upsite", lab.Options{Hosts: len(hosts), VMs: 4, Defaults: true, Disk: "64M", Releases: at})
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.Logs(60))
 		}
 	})
-	run := func(node string, args ...string) string {
+	run := func(host string, args ...string) string {
 		t.Helper()
 		var stderr bytes.Buffer
-		cmd := l.Command(t.Context(), node, append([]string{at[node], "--socket", l.Socket(node)}, args...)...)
+		cmd := l.Command(t.Context(), host, append([]string{at[host], "--socket", l.Socket(host)}, args...)...)
 		cmd.Stderr = &stderr
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("colod %v on %s: %v: %s%s", args, node, err, out, &stderr)
+			t.Fatalf("colod %v on %s: %v: %s%s", args, host, err, out, &stderr)
 		}
 		return string(out)
 	}
-	expect := func(want, node string, args ...string) {
+	expect := func(want, host string, args ...string) {
 		t.Helper()
-		if out := run(node, args...); !strings.Contains(out, want) {
-			t.Errorf("colod %v on %s lacks %q:\n%s", args, node, want, out)
+		if out := run(host, args...); !strings.Contains(out, want) {
+			t.Errorf("colod %v on %s lacks %q:\n%s", args, host, want, out)
 		}
 	}
 
@@ -62,40 +62,40 @@ func upgradeSite(t *testing.T, old string, hosts ...string) {
 		loads = append(loads, client.Load{Kind: client.Redis, Name: g.Name, Host: g.IPv4, Rate: 2})
 	}
 	s := begin(t, l, working, loads...)
-	run(lab.NodeA, "migrate", "guest2")
+	run(lab.HostA, "migrate", "guest2")
 	awaitAll(t, l)
 
 	// store leaves something in each format, and returns the check that it is still there.
 	store := func(name string, order int) (check func()) {
 		backup, setting := filepath.Join(dir, name+".qcow2"), fmt.Sprint("start.order=", order)
 		vm := lab.ListGuests(l)[order].Name
-		run(lab.NodeA, "set", vm, setting)
-		run(lab.NodeA, "snapshot", "create", "guest4", name)
-		run(lab.NodeA, "backup", "guest4", backup)
-		report := findFirstTime(t, run(lab.NodeA, "report", "list", "guest", "--last", "1", "--json"))
-		events := strings.Split(strings.TrimSpace(run(lab.NodeA, "events", "--sentences", "--json")), "\n")
+		run(lab.HostA, "set", vm, setting)
+		run(lab.HostA, "snapshot", "create", "guest4", name)
+		run(lab.HostA, "backup", "guest4", backup)
+		report := findFirstTime(t, run(lab.HostA, "report", "list", "guest", "--last", "1", "--json"))
+		events := strings.Split(strings.TrimSpace(run(lab.HostA, "events", "--sentences", "--json")), "\n")
 		event := findFirstTime(t, events[len(events)-1])
 		return func() {
 			t.Helper()
-			for _, node := range l.Nodes() {
-				expect(setting, node, "show", vm)
-				expect(report, node, "report", "list", "guest", "--last", "100000", "--json")
-				expect(event, node, "events", "--sentences", "--json")
+			for _, host := range l.Hosts() {
+				expect(setting, host, "show", vm)
+				expect(report, host, "report", "list", "guest", "--last", "100000", "--json")
+				expect(event, host, "events", "--sentences", "--json")
 				clone := filepath.Join(t.TempDir(), "clone.qcow2")
-				run(node, "snapshot", "clone", "guest4", name, clone)
-				run(node, "backup", "guest4", filepath.Join(t.TempDir(), "increment.qcow2"), "--base", backup)
+				run(host, "snapshot", "clone", "guest4", name, clone)
+				run(host, "backup", "guest4", filepath.Join(t.TempDir(), "increment.qcow2"), "--base", backup)
 			}
-			run(lab.NodeA, "disk", "verify", "guest4")
+			run(lab.HostA, "disk", "verify", "guest4")
 		}
 	}
 	upgrade := func() {
 		t.Helper()
-		for _, node := range slices.Backward(hosts) {
-			before, what := awaitAll(t, l), "the upgrade of host "+node
-			install(t, program, at[node])
-			fault(t, l, lab.RestartColod, node)
+		for _, host := range slices.Backward(hosts) {
+			before, what := awaitAll(t, l), "the upgrade of host "+host
+			install(t, program, at[host])
+			fault(t, l, lab.RestartColod, host)
 			for name, was := range before {
-				if was.Speaker != node && was.Standby != node {
+				if was.Speaker != host && was.Standby != host {
 					continue
 				}
 				must.Come(t, "a new generation of "+name, func() bool { return lab.ReadPrimaries(t.Context(), l)[name].Generation > was.Generation })
@@ -105,10 +105,10 @@ func upgradeSite(t *testing.T, old string, hosts ...string) {
 			awaitAnswers(t, s, what)
 		}
 	}
-	loseHost := func(node string) {
+	loseHost := func(host string) {
 		t.Helper()
-		fault(t, l, lab.KillNode, node)
-		awaitAnswers(t, s, "the loss of host "+node)
+		fault(t, l, lab.KillHost, host)
+		awaitAnswers(t, s, "the loss of host "+host)
 		if len(hosts) > 2 { // the third host protects the VMs
 			awaitAll(t, l)
 		}
@@ -119,11 +119,11 @@ func upgradeSite(t *testing.T, old string, hosts ...string) {
 	checkOld := store("before", 1)
 	upgrade()
 	checkOld()
-	loseHost(lab.NodeA)
+	loseHost(lab.HostA)
 	checkNew := store("after", 2)
 	checkOld()
 	checkNew()
-	loseHost(lab.NodeB)
+	loseHost(lab.HostB)
 	finished(t, s)
 }
 

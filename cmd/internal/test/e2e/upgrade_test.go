@@ -80,7 +80,7 @@ func TestUpgrade(t *testing.T) {
 	dir := t.TempDir()
 	old := filepath.Join(dir, "old")
 	buildRelease(t, base, old)
-	at := map[string]string{lab.NodeA: filepath.Join(dir, "a"), lab.NodeB: filepath.Join(dir, "b")}
+	at := map[string]string{lab.HostA: filepath.Join(dir, "a"), lab.HostB: filepath.Join(dir, "b")}
 	for _, program := range at {
 		install(t, old, program)
 	}
@@ -92,15 +92,15 @@ func TestUpgrade(t *testing.T) {
 	})
 	watch(t, l)
 	s := begin(t, l, working, ordinary()...)
-	upgrade := func(node string) {
+	upgrade := func(host string) {
 		t.Helper()
-		install(t, program, at[node])
-		fault(t, l, lab.RestartColod, node)
+		install(t, program, at[host])
+		fault(t, l, lab.RestartColod, host)
 	}
-	lose := func(node string) {
+	lose := func(host string) {
 		t.Helper()
 		before := status(t, l)
-		fault(t, l, lab.KillQEMU, node)
+		fault(t, l, lab.KillQEMU, host)
 		awaitPrimary(t, l, before)
 	}
 	steps := []struct {
@@ -108,15 +108,15 @@ func TestUpgrade(t *testing.T) {
 		do                 func()
 		primary, secondary string
 	}{
-		{"b upgraded", func() { upgrade(lab.NodeB) }, lab.NodeA, lab.NodeB},
+		{"b upgraded", func() { upgrade(lab.HostB) }, lab.HostA, lab.HostB},
 		{"switchover from " + base, func() {
-			if err := l.Operate(t.Context(), lab.NodeA, "migrate", status(t, l).Pair); err != nil {
+			if err := l.Operate(t.Context(), lab.HostA, "migrate", status(t, l).Pair); err != nil {
 				t.Fatal(err)
 			}
-		}, lab.NodeB, lab.NodeA},
-		{"this version's VM lost", func() { lose(lab.NodeB) }, lab.NodeA, lab.NodeB},
-		{base + "'s VM lost", func() { lose(lab.NodeA) }, lab.NodeB, lab.NodeA},
-		{"a upgraded", func() { upgrade(lab.NodeA) }, lab.NodeB, lab.NodeA},
+		}, lab.HostB, lab.HostA},
+		{"this version's VM lost", func() { lose(lab.HostB) }, lab.HostA, lab.HostB},
+		{base + "'s VM lost", func() { lose(lab.HostA) }, lab.HostB, lab.HostA},
+		{"a upgraded", func() { upgrade(lab.HostA) }, lab.HostB, lab.HostA},
 	}
 	for _, step := range steps {
 		before := status(t, l)

@@ -25,12 +25,12 @@ func TestVMJobs(t *testing.T) {
 			t.Logf("logs of the hosts:\n%s", j.Logs(60))
 		}
 	}()
-	j.awaitAgent(t, lab.NodeB, "guest")
+	j.awaitAgent(t, lab.HostB, "guest")
 	t.Run("exec", j.testExec)
 	t.Run("clone", j.testClone)
 	t.Run("exec and takeover", j.testExecTakeover)
 	t.Run("much output", func(t *testing.T) {
-		if out := j.shell(t, lab.NodeA, "guest", "head -c 17000000 /dev/zero").expect(t, 255, "keeps only 16 MiB"); len(out) != 16<<20 {
+		if out := j.shell(t, lab.HostA, "guest", "head -c 17000000 /dev/zero").expect(t, 255, "keeps only 16 MiB"); len(out) != 16<<20 {
 			t.Errorf("%d bytes have arrived", len(out))
 		}
 	})
@@ -142,11 +142,11 @@ func (j jobs) clone(t *testing.T, host string, args ...string) *job {
 func (j jobs) testClone(t *testing.T) {
 	before := awaitRoles(t, j.Lab, "", "")
 	listImages := func() []string {
-		all, _ := filepath.Glob(filepath.Join(j.StateDir(lab.NodeA), "images", "*"))
-		more, _ := filepath.Glob(filepath.Join(j.StateDir(lab.NodeB), "images", "*"))
+		all, _ := filepath.Glob(filepath.Join(j.StateDir(lab.HostA), "images", "*"))
+		more, _ := filepath.Glob(filepath.Join(j.StateDir(lab.HostB), "images", "*"))
 		return append(all, more...)
 	}
-	for _, host := range j.Nodes() {
+	for _, host := range j.Hosts() {
 		must.OK(t, os.MkdirAll(filepath.Join(j.StateDir(host), "images"), 0o700))
 	}
 	j.clone(t, before.Standby, "guest", "guest").expect(t, 2, "there is a VM guest already")

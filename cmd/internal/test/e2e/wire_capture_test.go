@@ -28,10 +28,10 @@ type capture struct {
 }
 
 // captureAt begins to record what passes a host's interfaces; it returns when tcpdump listens.
-func captureAt(t *testing.T, l *lab.Lab, node, filter string) *capture {
+func captureAt(t *testing.T, l *lab.Lab, host, filter string) *capture {
 	t.Helper()
 	c := &capture{t: t, file: filepath.Join(t.TempDir(), "wire.pcap")}
-	c.cmd = l.Command(t.Context(), node, "tcpdump", "-i", "any", "-y", "LINUX_SLL", "-p", "-n", "-U", "-s", "0", "-B", "32768", "-Z", "root", "-w", c.file, filter)
+	c.cmd = l.Command(t.Context(), host, "tcpdump", "-i", "any", "-y", "LINUX_SLL", "-p", "-n", "-U", "-s", "0", "-B", "32768", "-Z", "root", "-w", c.file, filter)
 	c.cmd.Stderr = &c.said
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -103,13 +103,13 @@ func (c *capture) ports(class peer.Class) (all []uint16) {
 
 // breakConnections ends a host's TCP connections from the given ports of its own, as a middlebox
 // does that forgets them: both ends get a reset. It returns how many there were.
-func breakConnections(t *testing.T, l *lab.Lab, node string, ports []uint16) int {
+func breakConnections(t *testing.T, l *lab.Lab, host string, ports []uint16) int {
 	t.Helper()
 	var which []string
 	for _, p := range ports {
 		which = append(which, fmt.Sprintf("sport = :%d", p))
 	}
-	out, err := l.Command(t.Context(), node, "ss", "-K", "-t", "-n", "-H", "state", "established", "( "+strings.Join(which, " or ")+" )").CombinedOutput()
+	out, err := l.Command(t.Context(), host, "ss", "-K", "-t", "-n", "-H", "state", "established", "( "+strings.Join(which, " or ")+" )").CombinedOutput()
 	if err != nil {
 		t.Fatalf("end connections: %v: %s", err, out)
 	}

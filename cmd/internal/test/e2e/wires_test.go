@@ -17,14 +17,14 @@ func TestDelayedWire(t *testing.T) {
 	beside(t)
 	l := up(t, "delayed", lab.Options{Bare: true})
 	var ln net.Listener
-	must.OK(t, l.In(lab.NodeB, func() (err error) {
-		ln, err = net.Listen("tcp", lab.NodeBIPv4+":7420")
+	must.OK(t, l.In(lab.HostB, func() (err error) {
+		ln, err = net.Listen("tcp", lab.HostBIPv4+":7420")
 		return err
 	}))
 	defer ln.Close()
 	connect := func() time.Duration {
 		began := time.Now()
-		must.OK(t, l.In(lab.NodeA, func() error {
+		must.OK(t, l.In(lab.HostA, func() error {
 			c, err := net.DialTimeout("tcp", ln.Addr().String(), time.Minute)
 			if err != nil {
 				return err
@@ -51,15 +51,15 @@ func TestWires(t *testing.T) {
 	beside(t)
 	l := up(t, "wires", lab.Options{Bare: true})
 	var ln net.Listener
-	if err := l.In(lab.NodeB, func() (err error) {
-		ln, err = net.Listen("tcp", lab.NodeBIPv4+":7420")
+	if err := l.In(lab.HostB, func() (err error) {
+		ln, err = net.Listen("tcp", lab.HostBIPv4+":7420")
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
 	var c net.Conn
-	if err := l.In(lab.NodeA, func() (err error) {
+	if err := l.In(lab.HostA, func() (err error) {
 		c, err = net.Dial("tcp", ln.Addr().String())
 		return err
 	}); err != nil {
@@ -92,18 +92,18 @@ func TestWires(t *testing.T) {
 	if !passes(time.Minute) {
 		t.Fatal("nothing passes at first")
 	}
-	for _, node := range []string{"", lab.NodeA, lab.NodeB} {
-		fault(t, l, lab.Partition, node)
+	for _, host := range []string{"", lab.HostA, lab.HostB} {
+		fault(t, l, lab.Partition, host)
 		if passes(500 * time.Millisecond) {
-			t.Errorf("partition of %q: a byte passed", node)
+			t.Errorf("partition of %q: a byte passed", host)
 		}
-		for _, n := range lab.Nodes {
+		for _, n := range lab.Hosts {
 			if err := l.Rejoin(t.Context(), n); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if !passes(time.Minute) {
-			t.Errorf("partition of %q: nothing passes after mending", node)
+			t.Errorf("partition of %q: nothing passes after mending", host)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func runHost(dir string) error {
 	ctx, halt := context.WithCancel(context.Background())
 	defer halt()
 	zerolog.TimeFieldFormat = "15:04:05.000"
-	node, err := coordinator.NewDaemon(coordinator.Options{
+	daemon, err := coordinator.NewDaemon(coordinator.Options{
 		Config: cfg, Version: "story", Platform: h, Log: zerolog.New(os.Stderr).Level(zerolog.InfoLevel).With().Timestamp().Logger(),
 		HostEnds: func(context.Context) bool { return true },
 		Notify: func(state string) {
@@ -160,5 +160,5 @@ func runHost(dir string) error {
 			json.NewEncoder(os.Stdout).Encode(h.obey(o))
 		}
 	}()
-	return node.Run(ctx)
+	return daemon.Run(ctx)
 }

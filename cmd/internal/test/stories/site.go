@@ -65,11 +65,11 @@ func (p *player) readStatus(host string) status {
 		return status{Reason: err.Error()}
 	}
 	defer resp.Body.Close()
-	var node struct{ Pairs []status }
-	if err := json.NewDecoder(resp.Body).Decode(&node); err != nil || len(node.Pairs) == 0 {
+	var answer struct{ Pairs []status }
+	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || len(answer.Pairs) == 0 {
 		return status{Reason: "the status has no VM"}
 	}
-	st := node.Pairs[0]
+	st := answer.Pairs[0]
 	if st.State == "checkpointing" {
 		st.State = "protected"
 	}

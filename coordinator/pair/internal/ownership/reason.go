@@ -35,8 +35,8 @@ func ParseReason(stored string) Reason {
 		Deleted:  strings.HasPrefix(stored, deletedPrefix),
 	}
 	r.Text, r.Resume = strings.CutPrefix(stored, resumePrefix)
-	if node, _, ok := strings.Cut(stored, handoverInfix); ok && !strings.Contains(node, " ") {
-		r.HandedOverBy = node
+	if host, _, ok := strings.Cut(stored, handoverInfix); ok && !strings.Contains(host, " ") {
+		r.HandedOverBy = host
 	}
 	return r
 }
@@ -45,7 +45,7 @@ func ParseReason(stored string) Reason {
 func FormatResume(text string) string { return resumePrefix + text }
 
 // FormatReleased returns the beginning of a reason that decodes with Released set.
-func FormatReleased(node string) string { return releasedPrefix + node }
+func FormatReleased(host string) string { return releasedPrefix + host }
 
 // IsReleasedOn reports whether a stored reason begins as FormatReleased does for that host.
 func IsReleasedOn(stored, host string) bool { return strings.HasPrefix(stored, FormatReleased(host)) }
@@ -54,7 +54,7 @@ func IsReleasedOn(stored, host string) bool { return strings.HasPrefix(stored, F
 func FormatDeleted(text string) string { return deletedPrefix + " by an operator: " + text }
 
 // FormatHandover returns a reason that decodes with HandedOverBy set to host.
-func FormatHandover(node, text string) string { return node + handoverInfix + text }
+func FormatHandover(host, text string) string { return host + handoverInfix + text }
 
 // FormatRestart returns text as the reason of a shutdown after which the VM is to start again,
 // because of why. If why is "", it returns text without the mark of such a restart.

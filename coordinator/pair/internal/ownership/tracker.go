@@ -154,11 +154,11 @@ func (t *Tracker) IsClaimable() bool {
 // HandedOverBy returns the host that handed the VM over to the record's primary, and may not know
 // yet that it runs there. It returns "" if there is none.
 func (t *Tracker) HandedOverBy() string {
-	node := ParseReason(t.Record.Reason).HandedOverBy
-	if t.Record.Secondary != "" || t.Record.Ended || node == t.Record.Primary {
+	host := ParseReason(t.Record.Reason).HandedOverBy
+	if t.Record.Secondary != "" || t.Record.Ended || host == t.Record.Primary {
 		return ""
 	}
-	return node
+	return host
 }
 
 // OtherCopy returns the host that may hold the VM besides the record's primary: the secondary, or

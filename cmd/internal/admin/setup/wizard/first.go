@@ -52,7 +52,7 @@ func (w *Wizard) SetUpFirstHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if cluster.Nodes, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), setup.NodesAuthority); err != nil {
+	if cluster.Hosts, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), setup.HostsAuthority); err != nil {
 		return err
 	}
 	roles := []setup.Role{setup.Host}
@@ -154,7 +154,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if cfg.Heartbeat.Timeout.D() >= hostnet.BondTimeout {
 		cluster.Timeout = cfg.Heartbeat.Timeout.D()
 	}
-	if cluster.Nodes, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {
+	if cluster.Hosts, err = setup.OpenTrusted(filepath.Join(dir, "nodes"), cfg.TLS.CA); err != nil {
 		return fmt.Errorf("this host (%s) does not hold the authorities: %w. If another host has them, run colod setup --share there. "+
 			"If you have a copy of its directory colod-ca, name it with --ca-dir. Otherwise see \"Lost authorities\" in docs/hosts.md", cfg.Node, err)
 	}
@@ -166,7 +166,7 @@ func (w *Wizard) resumeFirstHost(ctx context.Context) error {
 	if cluster.Members, err = setup.OpenTrusted(filepath.Join(dir, "etcd"), e.CA); err != nil {
 		cluster.Members, cluster.Client = nil, &id // an etcd that setup has not made
 	}
-	n := setup.Node{Name: cfg.Node, Address: address}
+	n := setup.LocalHost{Name: cfg.Node, Address: address}
 	if w.RenewWitness {
 		return w.renewWitness(ctx, cluster, n, e.Endpoints)
 	}
@@ -215,7 +215,7 @@ func (w *Wizard) reportConfigured(ctx context.Context, cl *api.Cluster, up []str
 }
 
 // renewWitness gives the witness a new certificate, or sets up an empty machine in its place.
-func (w *Wizard) renewWitness(ctx context.Context, cluster *setup.Cluster, n setup.Node, endpoints []string) error {
+func (w *Wizard) renewWitness(ctx context.Context, cluster *setup.Cluster, n setup.LocalHost, endpoints []string) error {
 	if cluster.Members == nil {
 		dir, _ := w.findCADir()
 		return fmt.Errorf("the witness's certificate is not from an authority in %s; name its place with --ca-dir, or renew it where it was made", dir)

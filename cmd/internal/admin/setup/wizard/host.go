@@ -45,7 +45,7 @@ func (w *Wizard) checkHost(ctx context.Context) error {
 
 // askHost finds the name, address and bridge of this host. reached is the address from which it
 // reaches the first host, if that is known.
-func (w *Wizard) askHost(ctx context.Context, reached string) (n setup.Node, err error) {
+func (w *Wizard) askHost(ctx context.Context, reached string) (n setup.LocalHost, err error) {
 	if n, err = w.askNameAndAddress(ctx, reached); err != nil {
 		return n, err
 	}
@@ -68,7 +68,7 @@ func (w *Wizard) askHost(ctx context.Context, reached string) (n setup.Node, err
 }
 
 // askNameAndAddress is askHost without the bridge, which a witness does not need.
-func (w *Wizard) askNameAndAddress(ctx context.Context, reached string) (n setup.Node, err error) {
+func (w *Wizard) askNameAndAddress(ctx context.Context, reached string) (n setup.LocalHost, err error) {
 	if n.Name = w.Name; n.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -113,7 +113,7 @@ func formatChoices(all []string) string {
 }
 
 // configureHost writes the files of this host, and starts colod.
-func (w *Wizard) configureHost(ctx context.Context, n setup.Node, g *setup.Grant) error {
+func (w *Wizard) configureHost(ctx context.Context, n setup.LocalHost, g *setup.Grant) error {
 	files := setup.HostFiles(n, g)
 	if _, err := config.Parse(setup.Config, files[len(files)-1].Data); err != nil {
 		return err

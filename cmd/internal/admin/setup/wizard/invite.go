@@ -26,7 +26,7 @@ type joinResult struct {
 
 // awaitMachines serves codes to the machines of these roles, and waits until they have joined. It
 // configures the first host as soon as etcd answers, unless that host uses endpoints already.
-func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n setup.Node, roles []setup.Role, endpoints ...string) error {
+func (w *Wizard) awaitMachines(ctx context.Context, cluster *setup.Cluster, n setup.LocalHost, roles []setup.Role, endpoints ...string) error {
 	outer := ctx
 	ctx, cancel := context.WithTimeoutCause(ctx, w.Valid, fmt.Errorf("the codes have expired; run %s again to continue", w.nameCommand()))
 	defer cancel()
@@ -168,7 +168,7 @@ func (w *Wizard) explainEnd(outer, ctx context.Context, err error) error {
 
 // sendCodes shows the line to type on each other machine, or runs it there over ssh. done is closed
 // when all runs of ssh have ended.
-func (w *Wizard) sendCodes(ctx context.Context, stop context.CancelCauseFunc, server *setup.Server, n setup.Node, roles []setup.Role) (done <-chan struct{}, err error) {
+func (w *Wizard) sendCodes(ctx context.Context, stop context.CancelCauseFunc, server *setup.Server, n setup.LocalHost, roles []setup.Role) (done <-chan struct{}, err error) {
 	remote := map[setup.Role]string{setup.Host: w.HostSSH, setup.Share: w.HostSSH, setup.Witness: w.WitnessSSH}
 	var typed []map[string]string
 	var over []func() error
@@ -253,7 +253,7 @@ func (w *Wizard) showCode(code setup.Code) {
 }
 
 // awaitMachine waits until the machine of a role has joined. It replaces a code whose use failed.
-func (w *Wizard) awaitMachine(ctx context.Context, server *setup.Server, n setup.Node, results <-chan joinResult, role setup.Role) (setup.Request, error) {
+func (w *Wizard) awaitMachine(ctx context.Context, server *setup.Server, n setup.LocalHost, results <-chan joinResult, role setup.Role) (setup.Request, error) {
 	what := map[setup.Role]string{setup.Host: w.nameOther(), setup.Share: "the second host", setup.Witness: "the witness"}
 	w.printf("Waiting for %s.", what[role])
 	began := time.Now()
@@ -280,7 +280,7 @@ func (w *Wizard) awaitMachine(ctx context.Context, server *setup.Server, n setup
 
 // configureWithEtcd waits until etcd answers, configures this host, and releases the grants of the
 // other hosts.
-func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, n setup.Node, endpoints []string) error {
+func (w *Wizard) configureWithEtcd(ctx context.Context, cluster *setup.Cluster, n setup.LocalHost, endpoints []string) error {
 	id, err := cluster.Towards(n.Name)
 	if err != nil {
 		return err

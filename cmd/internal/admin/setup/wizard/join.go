@@ -99,7 +99,7 @@ func (w *Wizard) joinWitness(ctx context.Context, code setup.Code) error {
 }
 
 // fetchGrant redeems the code at the first host, and passes the certificates and settings to apply.
-func (w *Wizard) fetchGrant(ctx context.Context, code setup.Code, n setup.Node, apply func(*setup.Grant) error) error {
+func (w *Wizard) fetchGrant(ctx context.Context, code setup.Code, n setup.LocalHost, apply func(*setup.Grant) error) error {
 	conn, err := setup.Dial(ctx, code)
 	if ctx.Err() != nil {
 		return exitcode.ErrInterrupted

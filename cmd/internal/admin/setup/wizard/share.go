@@ -85,8 +85,8 @@ func (w *Wizard) receiveAuthorities(ctx context.Context, code setup.Code) error 
 		return fmt.Errorf("this line is for a host that is set up already: %w", err)
 	}
 	first := ""
-	err = w.fetchGrant(ctx, code, setup.Node{Name: cfg.Node, Address: setup.Towards(code)}, func(g *setup.Grant) error {
-		if first = g.First; g.Keys == nil || !certs.Trusts(cfg.TLS.CA, g.Keys.Nodes.Cert) {
+	err = w.fetchGrant(ctx, code, setup.LocalHost{Name: cfg.Node, Address: setup.Towards(code)}, func(g *setup.Grant) error {
+		if first = g.First; g.Keys == nil || !certs.Trusts(cfg.TLS.CA, g.Keys.Hosts.Cert) {
 			return fmt.Errorf("%s belongs to another site: its authority is not the one in %s", first, cfg.TLS.CA)
 		}
 		return w.saveKeys(g.Keys)

@@ -16,7 +16,7 @@ func makeCluster(t *testing.T, name, dir string) *setup.Cluster {
 	t.Helper()
 	c := setup.NewCluster(name)
 	var err error
-	c.Nodes, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), setup.NodesAuthority)
+	c.Hosts, err = setup.MakeAuthority(filepath.Join(dir, "nodes"), setup.HostsAuthority)
 	must.OK(t, err)
 	return c
 }

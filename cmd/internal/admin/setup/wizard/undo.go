@@ -50,7 +50,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	kept, err := setup.UndoHost("/", setup.Node{Name: cfg.Node, Address: address, Bridge: cfg.Spare.Bridge}, cfg.Arbiter.Etcd.Endpoints)
+	kept, err := setup.UndoHost("/", setup.LocalHost{Name: cfg.Node, Address: address, Bridge: cfg.Spare.Bridge}, cfg.Arbiter.Etcd.Endpoints)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"colod/proxy"
 )
 
-// node is a host: its clocks, its kernel, its QEMU, and one run of colod after the other.
+// host is a host: its clocks, its kernel, its QEMU, and one run of colod after the other.
 //
 // The pair machine (m) and the data path (px) are the real code. This type stands in for the
 // driver, the kernel and QEMU. It has no goroutines: the methods kernel and colod schedule
@@ -22,7 +22,7 @@ import (
 // A namesake is a second machine that is switched on under the name of an existing host
 // (setback.go). A wish is a stored request to restart the VM. QEMU is "freed" when it leaves COLO,
 // its mode of replication, to run unprotected.
-type node struct {
+type host struct {
 	w    *world
 	i    int
 	name string
@@ -98,7 +98,7 @@ type node struct {
 	unsynced   bool              // QEMU's overlays could not be written then
 	onFreed    []func()          // to be called when freeing ends
 
-	peers [maxNodes]peerView
+	peers [maxHosts]peerView
 	told  []bool // datagrams whose release was reported to this host
 }
 
@@ -111,7 +111,7 @@ type deferred struct {
 // session is what colod's driver holds of one attempt to protect the VM with one other host.
 type session struct {
 	name     string
-	with     *node  // the other host
+	with     *host  // the other host
 	cut      bool   // it has ended, and its connections are closed
 	told     uint64 // checkpoints whose end was reported to the data path
 	relay    relayPlan
@@ -121,17 +121,17 @@ type session struct {
 
 // mono returns the host's monotonic clock. local converts a duration of the world to that clock,
 // and global converts back.
-func (n *node) mono() int64          { return n.local(n.w.now - n.bootAt) }
-func (n *node) local(d int64) int64  { return d / 1024 * n.rate }
-func (n *node) global(d int64) int64 { return d/n.rate*1024 + 1024 }
+func (n *host) mono() int64          { return n.local(n.w.now - n.bootAt) }
+func (n *host) local(d int64) int64  { return d / 1024 * n.rate }
+func (n *host) global(d int64) int64 { return d/n.rate*1024 + 1024 }
 
 // wall returns the host's wall clock, in ns.
-func (n *node) wall() int64 { return 1_800_000_000*sec + n.mono() + n.offset }
+func (n *host) wall() int64 { return 1_800_000_000*sec + n.mono() + n.offset }
 
-func (n *node) wallTime() time.Time { return time.Unix(0, n.wall()) }
+func (n *host) wallTime() time.Time { return time.Unix(0, n.wall()) }
 
 // kernel runs fn d ns from now, unless the host has no power then. A paused host runs it later.
-func (n *node) kernel(d int64, fn func()) {
+func (n *host) kernel(d int64, fn func()) {
 	n.w.after(d, func() {
 		switch {
 		case !n.powered:
@@ -144,15 +144,15 @@ func (n *node) kernel(d int64, fn func()) {
 }
 
 // colod does fn d ns from now in the present run of colod.
-func (n *node) colod(d int64, fn func()) { n.colodRun(n.run, d, fn) }
+func (n *host) colod(d int64, fn func()) { n.colodRun(n.run, d, fn) }
 
-func (n *node) colodRun(run int, d int64, fn func()) {
+func (n *host) colodRun(run int, d int64, fn func()) {
 	n.w.after(d, func() { n.runInColod(run, fn) })
 }
 
 // runInColod runs fn if the given run of colod is alive, and defers it while colod or the host is
 // paused.
-func (n *node) runInColod(run int, fn func()) {
+func (n *host) runInColod(run int, fn func()) {
 	switch {
 	case n.run != run || !n.up || !n.powered:
 	case n.paused || n.asleep:
@@ -163,7 +163,7 @@ func (n *node) runInColod(run int, fn func()) {
 }
 
 // catchUp runs what was deferred while the host, or colod, was paused.
-func (n *node) catchUp() {
+func (n *host) catchUp() {
 	late := n.late
 	n.late = nil
 	for _, d := range late {
@@ -210,7 +210,7 @@ func (l *lane) start(job func(done func())) {
 }
 
 // start runs colod.
-func (n *node) start() {
+func (n *host) start() {
 	if n.up || !n.powered {
 		return
 	}
@@ -231,8 +231,8 @@ func (n *node) start() {
 		RebootCrashed: w.opt.Crashes, IdleInterval: time.Duration(w.plan.idle), CheckpointTimeout: 3 * time.Second, StepTimeout: 5 * time.Second,
 		SyncTimeout: 20 * time.Second, TakeoverWait: 5 * time.Second, MaxRestarts: 1000, RetryMax: 4 * time.Second,
 	}
-	for k := 1; k < w.plan.nodes; k++ {
-		cfg.Peers = append(cfg.Peers, w.nodes[(int(n.name[0]-'a')+k)%w.plan.nodes].name)
+	for k := 1; k < w.plan.hosts; k++ {
+		cfg.Peers = append(cfg.Peers, w.hosts[(int(n.name[0]-'a')+k)%w.plan.hosts].name)
 	}
 	last := n.newestNote()
 	n.restored = nil
@@ -259,7 +259,7 @@ func (n *node) start() {
 }
 
 // die ends colod at once. What the kernel does with the VM's frames stays as it is.
-func (n *node) die() {
+func (n *host) die() {
 	if !n.up {
 		return
 	}
@@ -280,7 +280,7 @@ func (n *node) die() {
 }
 
 // toggle changes between compared and buffered epochs now and then.
-func (n *node) toggle() {
+func (n *host) toggle() {
 	n.colod(n.w.between(100*ms, 3*sec), func() {
 		n.buffers = n.w.rnd(2) == 0
 		n.px.SetBuffered(n.buffers)
@@ -291,7 +291,7 @@ func (n *node) toggle() {
 // saveAdjusted saves the table of rewritten connections, after a delay for the disk. A connection
 // that has survived a takeover needs its sequence numbers rewritten, because the client and the new
 // primary count differently.
-func (n *node) saveAdjusted(b []byte) {
+func (n *host) saveAdjusted(b []byte) {
 	v := n.qemu
 	if v == nil {
 		return
@@ -310,7 +310,7 @@ func (n *node) saveAdjusted(b []byte) {
 // colod (see saveAdjusted). The next run cannot know how to rewrite them if this host has the
 // secondary, or if the newest table has not reached the disk. The simulation accepts that loss:
 // mend marks the connections as lost, and their clients give them up.
-func (n *node) tear() {
+func (n *host) tear() {
 	if v := n.qemu; v != nil && v.alive && (n.role() == "secondary" || v.unsaved) {
 		v.torn = true
 	}
@@ -318,7 +318,7 @@ func (n *node) tear() {
 
 // mend lets clients give up the connections that tear has marked. It is called when the VM's output
 // is about to be released.
-func (n *node) mend() {
+func (n *host) mend() {
 	if v := n.qemu; v != nil && v.torn {
 		v.torn = false
 		n.w.stats.Torn++
@@ -327,7 +327,7 @@ func (n *node) mend() {
 }
 
 // leave closes the connections that colod's process had.
-func (n *node) leave() {
+func (n *host) leave() {
 	if e := n.pipe; e != nil && !e.closed {
 		e.closed = true
 		if n.powered {
@@ -343,7 +343,7 @@ func (n *node) leave() {
 }
 
 // crash cuts the host's power.
-func (n *node) crash() {
+func (n *host) crash() {
 	n.w.logf("%s: the node dies", n.name)
 	n.powered = false
 	if v := n.qemu; v != nil {
@@ -357,7 +357,7 @@ func (n *node) crash() {
 }
 
 // boot switches the host on, and starts colod.
-func (n *node) boot() {
+func (n *host) boot() {
 	if n.powered {
 		return
 	}
@@ -367,10 +367,10 @@ func (n *node) boot() {
 }
 
 // awake reports whether colod runs on this host and is not paused.
-func (n *node) awake() bool { return n.up && !n.exited && !n.paused && !n.asleep }
+func (n *host) awake() bool { return n.up && !n.exited && !n.paused && !n.asleep }
 
 // endHost shuts the host down as systemd does: first colod, then what is left.
-func (n *node) endHost() {
+func (n *host) endHost() {
 	if n.awake() {
 		n.step(pair.Quit{})
 	}
@@ -378,12 +378,12 @@ func (n *node) endHost() {
 }
 
 // post gives the pair machine an event a little later.
-func (n *node) post(ev pair.Event) { n.colod(n.w.between(us, 100*us), func() { n.step(ev) }) }
+func (n *host) post(ev pair.Event) { n.colod(n.w.between(us, 100*us), func() { n.step(ev) }) }
 
 // step gives the pair machine an event and carries out what it wants done. Like the driver, it
 // first gives the machine the time, and at the end schedules a tick for the machine's next
 // deadline.
-func (n *node) step(ev pair.Event) {
+func (n *host) step(ev pair.Event) {
 	if !n.up || n.exited {
 		return
 	}
@@ -425,13 +425,13 @@ func (n *node) step(ev pair.Event) {
 }
 
 // begin makes a session the present one.
-func (n *node) begin(name string, with *node) {
+func (n *host) begin(name string, with *host) {
 	n.endSession(n.sess)
 	n.sess = &session{name: name, with: with}
 }
 
 // endSession cuts the session's relay, and ends whatever waits for the other host.
-func (n *node) endSession(s *session) {
+func (n *host) endSession(s *session) {
 	if s == nil || s.cut {
 		return
 	}
@@ -446,8 +446,8 @@ func (n *node) endSession(s *session) {
 	}
 }
 
-// partnerNode returns the other host of the present session.
-func (n *node) partnerNode() *node {
+// partnerHost returns the other host of the present session.
+func (n *host) partnerHost() *host {
 	if n.sess == nil {
 		return nil
 	}
@@ -456,7 +456,7 @@ func (n *node) partnerNode() *node {
 
 // message gives another host's message to the pair machine. Now and then it encodes and decodes the
 // message first, as the wire would.
-func (n *node) message(from *node, msg pair.Message) {
+func (n *host) message(from *host, msg pair.Message) {
 	if n.w.rnd(64) == 0 {
 		b, err := json.Marshal(msg)
 		if err == nil {

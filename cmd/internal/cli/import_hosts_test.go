@@ -15,13 +15,13 @@ func TestImportFindsTheHosts(t *testing.T) {
 	d := newImportDir(t)
 	head, _, _ := strings.Cut(rightConfig, "pairs:")
 	d.write("colod.yaml", head+"spare: {bridge: br0}\npairs: []\n")
-	node := func(name, address string, up bool) api.ClusterNode {
+	host := func(name, address string, up bool) api.ClusterNode {
 		return api.ClusterNode{Up: up, Name: name, Address: address}
 	}
-	a, b, c := node("a", "198.51.100.1:7420", true), node("b", "198.51.100.2:7420", true), node("c", "198.51.100.3:7420", true)
-	off := node("c", c.Address, false)
-	command := func(self string, nodes ...api.ClusterNode) string {
-		return "colod import data.raw --check --to to --config colod.yaml --socket " + serveAnswer(t, api.Cluster{Node: self, Nodes: nodes})
+	a, b, c := host("a", "198.51.100.1:7420", true), host("b", "198.51.100.2:7420", true), host("c", "198.51.100.3:7420", true)
+	off := host("c", c.Address, false)
+	command := func(self string, hosts ...api.ClusterNode) string {
+		return "colod import data.raw --check --to to --config colod.yaml --socket " + serveAnswer(t, api.Cluster{Node: self, Nodes: hosts})
 	}
 	entry := d.sh(command("a", b, off, a))
 	if first, second := strings.Index(entry, a.Address), strings.Index(entry, b.Address); first < 0 || second < first || strings.Contains(entry, c.Address) {

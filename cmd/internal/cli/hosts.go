@@ -33,7 +33,7 @@ there, and otherwise those connected to this one. VMS are those that it runs now
 				c.printJSON(cl)
 				return nil
 			}
-			printNodes(c.out, cl)
+			printHosts(c.out, cl)
 			return nil
 		},
 	}
@@ -41,7 +41,7 @@ there, and otherwise those connected to this one. VMS are those that it runs now
 	return cmd
 }
 
-func printNodes(w io.Writer, cl *api.Cluster) {
+func printHosts(w io.Writer, cl *api.Cluster) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "HOST\tLINK\tADDRESS\tQEMU\tACCEL\tCPUS\tMEMORY free/total\tVMS")
 	for _, n := range cl.Nodes {
@@ -100,7 +100,7 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 			continue // the record outlives a removed VM, so that no old file starts it
 		}
 		protected := "no"
-		var nodes []string
+		var hosts []string
 		for _, v := range p.Views {
 			if v.Protected && v.Role == "speaker" {
 				protected = "yes"
@@ -109,7 +109,7 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 			if time.Since(v.Updated) > staleView {
 				s += " (" + display.FormatAge(v.Updated) + " ago)"
 			}
-			nodes = append(nodes, s)
+			hosts = append(hosts, s)
 		}
 		primary, gen := safe(p.Record.Primary), fmt.Sprint(p.Record.Generation)
 		if p.Record.Ended {
@@ -118,7 +118,7 @@ func printCluster(w io.Writer, cl *api.Cluster) {
 		if p.Broken != "" {
 			primary, gen = "?", "?"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), primary, safe(p.Record.Secondary), gen, protected, safe(strings.Join(nodes, ", ")))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\n", safe(p.Name), primary, safe(p.Record.Secondary), gen, protected, safe(strings.Join(hosts, ", ")))
 	}
 	tw.Flush()
 	for _, p := range cl.Pairs {

@@ -68,26 +68,26 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 		all[i].Unreached = slices.Contains(a.Unreached, all[i].Name)
 	}
 	all, otherVersions := d.dropOtherVersions(needs.QEMU, all)
-	node, reason, refused := placement.Choose(needs, all)
+	host, reason, refused := placement.Choose(needs, all)
 	maps.Copy(refused, otherVersions)
 	// The chosen host does not know yet what it can run (see factsWait), so try again shortly.
-	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == node && f.Starting }) {
+	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == host && f.Starting }) {
 		time.AfterFunc(20*time.Millisecond, func() { d.loop.box.post(func() { d.choose(a, latest) }) })
 		return
 	}
-	ev := pair.Chosen{Op: a.Op, Peer: node, Reason: reason}
+	ev := pair.Chosen{Op: a.Op, Peer: host, Reason: reason}
 	switch {
-	case node == "" && len(refused) == 0:
+	case host == "" && len(refused) == 0:
 		ev.Err, ev.HadNoHost = "the other hosts are down or not ready", true
-	case node == "":
+	case host == "":
 		ev.Err = placement.Refusals(refused)
 	case d.joinQueue(a):
 		// Other VMs may be copied first. choose is called again when it is this VM's turn.
 		return
 	default:
-		d.Peers.Meet(node)
+		d.Peers.Meet(host)
 	}
-	d.log.Debug().Str("node", node).Str("reason", reason).Interface("refused", refused).Msg("a host was chosen for the secondary")
+	d.log.Debug().Str("node", host).Str("reason", reason).Interface("refused", refused).Msg("a host was chosen for the secondary")
 	d.post(ev)
 }
 
@@ -130,7 +130,7 @@ type Network interface {
 	// returned.
 	IfUp(name string, fn func())
 	// MemoryIsShort reports whether a connected host has announced that it is short of memory.
-	MemoryIsShort(node string) bool
+	MemoryIsShort(host string) bool
 	// FindHostWithoutAgentPort names a host that may be unable to make the port of hardware.Traits,
 	// or returns "". listed are the VM's other hosts. It may wait for a few seconds.
 	FindHostWithoutAgentPort(listed []string) string
@@ -167,7 +167,7 @@ type Network interface {
 // record does not name this host.
 func (d *Driver) Needless() bool {
 	v, silent := d.views.pair.ask()
-	return silent.IsZero() && !d.loop.hasEnded() && v.hasNoPart(d.node) && d.qemu.Load() == nil
+	return silent.IsZero() && !d.loop.hasEnded() && v.hasNoPart(d.host) && d.qemu.Load() == nil
 }
 
 // hasNoPart reports whether this host, whose name is self, runs no copy of the VM, and the

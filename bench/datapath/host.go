@@ -47,8 +47,8 @@ type Moment struct {
 	At time.Time
 }
 
-// Node is the service of a host's process. Its methods are those of net/rpc.
-type Node struct {
+// Host is the service of a host's process. Its methods are those of net/rpc.
+type Host struct {
 	side string
 	px   *proxy.Proxy
 	path *netfilter.Path
@@ -63,8 +63,8 @@ type Node struct {
 	ended  chan struct{} // closed at the end of the process's standard input
 }
 
-// NodeMain is the main function of a host's process, which ends with its standard input.
-func NodeMain(args []string, stderr io.Writer) int {
+// HostMain is the main function of a host's process, which ends with its standard input.
+func HostMain(args []string, stderr io.Writer) int {
 	fs := flag.NewFlagSet("datapath-node", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	profile := fs.String("cpuprofile", "", "write a CPU profile to this file")
@@ -81,10 +81,10 @@ func NodeMain(args []string, stderr io.Writer) int {
 			}
 		}
 	}
-	n := &Node{more: make(chan struct{}), ended: make(chan struct{})}
+	n := &Host{more: make(chan struct{}), ended: make(chan struct{})}
 	s := rpc.NewServer()
 	if err == nil {
-		err = s.RegisterName("Node", n)
+		err = s.RegisterName("Host", n)
 	}
 	if err != nil {
 		fmt.Fprintf(stderr, "datapath-node: %v\n", err)
@@ -120,7 +120,7 @@ func (p pipes) Close() error                { return errors.Join(p.ReadCloser.Cl
 type None struct{}
 
 // Open makes the data path.
-func (n *Node) Open(s Settings, _ *None) (err error) {
+func (n *Host) Open(s Settings, _ *None) (err error) {
 	n.side = s.Side
 	if n.conf, err = s.Keys.Config(); err != nil {
 		return err
@@ -140,7 +140,7 @@ func (n *Node) Open(s Settings, _ *None) (err error) {
 }
 
 // end removes what Open made.
-func (n *Node) end() error {
+func (n *Host) end() error {
 	if n.px != nil {
 		n.px.Close()
 	}
@@ -151,7 +151,7 @@ func (n *Node) end() error {
 }
 
 // Listen answers at which address Accept will wait.
-func (n *Node) Listen(_ None, addr *string) (err error) {
+func (n *Host) Listen(_ None, addr *string) (err error) {
 	if n.ln, err = net.Listen("tcp", linkAddr); err == nil {
 		*addr = n.ln.Addr().String()
 	}
@@ -159,7 +159,7 @@ func (n *Node) Listen(_ None, addr *string) (err error) {
 }
 
 // Accept makes the link's listening end.
-func (n *Node) Accept(None, *None) error {
+func (n *Host) Accept(None, *None) error {
 	defer n.ln.Close()
 	raw, err := n.ln.Accept()
 	if err != nil {
@@ -170,7 +170,7 @@ func (n *Node) Accept(None, *None) error {
 }
 
 // Dial makes the link's other end.
-func (n *Node) Dial(addr string, _ *None) error {
+func (n *Host) Dial(addr string, _ *None) error {
 	raw, err := net.Dial("tcp", addr)
 	if err != nil {
 		return err
@@ -179,39 +179,39 @@ func (n *Node) Dial(addr string, _ *None) error {
 	return err
 }
 
-func (n *Node) RunUnprotected(None, *None) error { return n.px.RunUnprotected(context.Background()) }
-func (n *Node) BecomeUnprotected(None, *None) error {
+func (n *Host) RunUnprotected(None, *None) error { return n.px.RunUnprotected(context.Background()) }
+func (n *Host) BecomeUnprotected(None, *None) error {
 	return n.px.BecomeUnprotected(context.Background())
 }
 
-func (n *Node) StartSecondary(s Session, _ *None) error {
+func (n *Host) StartSecondary(s Session, _ *None) error {
 	return n.px.StartSecondary(context.Background(), n.link, proxy.Session{Key: s.Key, TapFD: -1})
 }
 
-func (n *Node) StartPrimary(s Session, _ *None) error {
+func (n *Host) StartPrimary(s Session, _ *None) error {
 	return n.px.StartPrimary(context.Background(), n.link, proxy.Session{Key: s.Key, TapFD: -1})
 }
 
-func (n *Node) BeginCheckpoint(m Moment, _ *None) error {
+func (n *Host) BeginCheckpoint(m Moment, _ *None) error {
 	return n.px.BeginCheckpoint(context.Background(), m.N)
 }
 
-func (n *Node) SecondaryStopped(m Moment, _ *None) error { n.px.SecondaryStopped(m.At); return nil }
-func (n *Node) SecondaryResumed(m Moment, _ *None) error { n.px.SecondaryResumed(m.At); return nil }
-func (n *Node) Stopped(m Moment, _ *None) error          { n.px.Stopped(m.N, m.At); return nil }
+func (n *Host) SecondaryStopped(m Moment, _ *None) error { n.px.SecondaryStopped(m.At); return nil }
+func (n *Host) SecondaryResumed(m Moment, _ *None) error { n.px.SecondaryResumed(m.At); return nil }
+func (n *Host) Stopped(m Moment, _ *None) error          { n.px.Stopped(m.N, m.At); return nil }
 
-func (n *Node) EndCheckpoint(m Moment, _ *None) error {
+func (n *Host) EndCheckpoint(m Moment, _ *None) error {
 	return n.px.EndCheckpoint(context.Background(), m.N, m.At)
 }
 
-func (n *Node) Stats(_ None, s *proxy.Stats) error {
+func (n *Host) Stats(_ None, s *proxy.Stats) error {
 	*s = n.px.Stats()
 	s.Delay, s.Hold = nil, nil // not for JSON
 	return nil
 }
 
 // event notes what spoils a measurement. It runs on the data path's goroutine.
-func (n *Node) event(e proxy.Event) {
+func (n *Host) event(e proxy.Event) {
 	var text string
 	switch e := e.(type) {
 	case proxy.Diverged:
@@ -240,7 +240,7 @@ func (n *Node) event(e proxy.Event) {
 }
 
 // Wait answers how many faults there were, once they are more than those.
-func (n *Node) Wait(than int, now *int) error {
+func (n *Host) Wait(than int, now *int) error {
 	for {
 		n.mu.Lock()
 		*now = n.n
@@ -258,7 +258,7 @@ func (n *Node) Wait(than int, now *int) error {
 }
 
 // Faults answers what spoilt a measurement since the last call.
-func (n *Node) Faults(_ None, texts *[]string) error {
+func (n *Host) Faults(_ None, texts *[]string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	*texts, n.faults = append([]string{}, n.faults...), nil // null would be no answer
@@ -308,7 +308,7 @@ func (r *remote) call(ctx context.Context, method string, arg, answer any) error
 	if answer == nil {
 		answer = &None{}
 	}
-	c := r.rpc.Go("Node."+method, arg, answer, make(chan *rpc.Call, 1))
+	c := r.rpc.Go("Host."+method, arg, answer, make(chan *rpc.Call, 1))
 	select {
 	case <-c.Done:
 		if c.Error != nil {
