@@ -19,7 +19,7 @@ func TestReaderGetsNoArguments(t *testing.T) {
 	t.Parallel()
 	const secret = "Zq7xKfW2mB9t"
 	p := newProtectedPair(t)
-	vm, tokens := p.hosts["a"].daemon.roster.PairNames()[0], map[web.Role]string{}
+	vm, tokens := p.hosts["a"].daemon.roster.VMNames()[0], map[web.Role]string{}
 	for _, role := range []web.Role{web.Read, web.Operate} {
 		token, line, err := web.NewToken(role.String(), role)
 		must.OK(t, err)

@@ -33,11 +33,11 @@ func TestSpareFetchesCD(t *testing.T) {
 	content := bytes.Repeat([]byte("seed"), 100_000)
 	there, missing := filepath.Join(t.TempDir(), "seed.iso"), filepath.Join(p.Dir, "c", "state", "images", "g-own-cd0.iso")
 	must.OK(t, os.WriteFile(there, content, 0o600))
-	p.PairYAML = "    cdroms: [" + there + "]\n"
+	p.EntryYAML = "    cdroms: [" + there + "]\n"
 	p.start("a")
 	text, err := config.EncodePair(&p.hosts["a"].cfg.Pairs[0])
 	must.OK(t, err)
-	spec := registry.Spec{Pair: "g", Host: "a", Config: bytes.Replace(text, []byte(there), []byte(missing), 1)}
+	spec := registry.Spec{VM: "g", Host: "a", Config: bytes.Replace(text, []byte(there), []byte(missing), 1)}
 	taken := map[string]any{"spec": spec, "tap": p.Config("c").Spare.Tap + "00", "own_cds": []string{missing}}
 	stored := filepath.Join(p.Dir, "c", "state", "guests", "g")
 	must.OK(t, os.MkdirAll(filepath.Dir(stored), 0o700))
@@ -167,7 +167,7 @@ func TestStatusNamesWhatAHostCannotCarry(t *testing.T) {
 	t.Run("the QEMU and the files of a listed host", func(t *testing.T) {
 		t.Parallel()
 		p := newTestPair(t)
-		p.HostNames, p.PairYAML = []string{"a", "b", "c"}, "    cdroms: [\"{dir}/seed.iso\"]\n"
+		p.HostNames, p.EntryYAML = []string{"a", "b", "c"}, "    cdroms: [\"{dir}/seed.iso\"]\n"
 		for host, size := range map[string]int{"a": 4096, "b": 4096, "c": 2048} {
 			must.OK(t, os.WriteFile(filepath.Join(p.Dir, host, "seed.iso"), make([]byte, size), 0o600))
 		}

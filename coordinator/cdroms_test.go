@@ -17,7 +17,7 @@ import (
 // count as this process, so it keeps the seed of host a open.
 func newPairWithSeeds(t *testing.T, a, b string) (p *testPair, replace func(host, letter string)) {
 	p = newTestPair(t)
-	p.PairYAML = "    cdroms: [\"{dir}/seed.iso\"]\n"
+	p.EntryYAML = "    cdroms: [\"{dir}/seed.iso\"]\n"
 	replace = func(host, letter string) {
 		path := filepath.Join(p.Dir, host, "seed.iso")
 		must.OK(t, os.WriteFile(path+".new", bytes.Repeat([]byte(letter), 4096), 0o600))

@@ -165,7 +165,7 @@ func TestConsoleIsOperated(t *testing.T) {
 	tokens := filepath.Join(p.Dir, "tokens")
 	must.OK(t, os.WriteFile(tokens, []byte(readLine+"\n"+opLine+"\n"), 0o600))
 	address := platformtest.FreeAddr(t)
-	p.PairYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
+	p.EntryYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
 	p.start("a")
 	p.await("a", "a guest", func(s api.PairStatus) bool { return s.Role == "speaker" && s.VM != nil })
 	pool := x509.NewCertPool()

@@ -236,7 +236,7 @@ func (d *Daemon) open() error {
 			d.peers.Add(p)
 		}
 	}
-	d.roster.OpenPairs(roster.Parts{Platform: d.opt.Platform, Witness: d.arb, Registry: d.registry, Supervision: d.sup, Peers: d.peers, Boot: d.boot})
+	d.roster.OpenVMs(roster.Parts{Platform: d.opt.Platform, Witness: d.arb, Registry: d.registry, Supervision: d.sup, Peers: d.peers, Boot: d.boot})
 	d.trial.Resume()
 	d.superviseHost()
 	d.openNotify()
@@ -262,7 +262,7 @@ type hostParts struct {
 // NewDriver makes the driver of the VM with the entry p. For boot, see roster.MakeBoot.
 func (d *Daemon) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	return driver.New(driver.Options{
-		Pair: p, HostConfig: d.cfg, Platform: d.opt.Platform, Witness: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
+		VMConfig: p, HostConfig: d.cfg, Platform: d.opt.Platform, Witness: d.arb, Identity: d.id, Network: hostParts{d.peers, d.roster, d.timeline, d}, Boot: boot,
 		IsNightly:  func() bool { return d.roster.Applied().Backup.To != "" },
 		StartVM:    func(ctx context.Context) error { return server.StartWished(ctx, d.server, p.Name) },
 		VMIdentity: func() *vmid.VMIdentity { return d.roster.VMIdentity(p.Name) },

@@ -97,8 +97,8 @@ func (n *testHost) notify(s string) {
 
 // stick blocks the loop of a VM's driver at the next change of state. begun is closed when the loop
 // is blocked.
-func (n *testHost) stick(pair string) (begun <-chan struct{}, goOn func()) {
-	w := &stuckWord{about: "STATUS=VM " + pair + " ", begun: make(chan struct{}), end: make(chan struct{})}
+func (n *testHost) stick(vm string) (begun <-chan struct{}, goOn func()) {
+	w := &stuckWord{about: "STATUS=VM " + vm + " ", begun: make(chan struct{}), end: make(chan struct{})}
 	n.stuck.Store(w)
 	return w.begun, sync.OnceFunc(func() { n.stuck.Store(nil); close(w.end) })
 }
@@ -246,7 +246,7 @@ func TestProtectAndTakeOver(t *testing.T) {
 	for _, encryption := range []string{"tls", "plain"} {
 		t.Run(encryption, func(t *testing.T) {
 			p := newTestPair(t)
-			p.PairYAML = "    state: {encryption: " + encryption + "}\n"
+			p.EntryYAML = "    state: {encryption: " + encryption + "}\n"
 			p.start("a")
 			p.start("b")
 			p.protected("a", "b")
@@ -382,7 +382,7 @@ func TestRestart(t *testing.T) {
 func TestHungVMIsHandedOver(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.PairYAML = "    checkpoint: {timeout: 3s, retrigger: 500ms}\n"
+	p.EntryYAML = "    checkpoint: {timeout: 3s, retrigger: 500ms}\n"
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")

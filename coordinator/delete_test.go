@@ -48,7 +48,7 @@ func TestImagesOfOtherVMsStay(t *testing.T) {
 		}
 	}
 	p.hosts["b"].stop(t)
-	p.PairYAML += fmt.Sprintf(`  - name: web
+	p.EntryYAML += fmt.Sprintf(`  - name: web
     nodes: [{name: a, address: "%s"}, {name: b, address: "%s"}]
     network: {bridge: br0, tap: web0, mac: "52:54:00:00:00:77"}
     vm: {memory: 64M, kernel: "{dir}/base.raw.snapshots/kernel.raw"}

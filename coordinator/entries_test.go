@@ -19,7 +19,7 @@ func newSpareSite(t *testing.T) *testPair {
 	p := newTestPair(t)
 	p.startEtcd()
 	p.start("a")
-	p.PairYAML = "spare: {bridge: brnew}\n"
+	p.EntryYAML = "spare: {bridge: brnew}\n"
 	p.start("b")
 	p.awaitProtection("g", 0)
 	return p
@@ -42,7 +42,7 @@ func TestEntryInOneFile(t *testing.T) {
 		t.Run(fmt.Sprint("given=", isGiven), func(t *testing.T) {
 			t.Parallel()
 			p := newSpareSite(t)
-			entry := p.describeSecondPair("brnew", "")
+			entry := p.describeSecondVM("brnew", "")
 			if isGiven {
 				_, err := p.give("a", entry, false)
 				must.OK(t, err)
@@ -74,9 +74,9 @@ func TestEntryWithoutSpare(t *testing.T) {
 	t.Parallel()
 	need.QEMU(t)
 	p := newSpareSite(t)
-	entry := p.describeSecondPair("brnew", "")
+	entry := p.describeSecondVM("brnew", "")
 	like := strings.NewReplacer("name: h", "name: i", "vm1", "vm2", "34:57", "34:58").Replace(entry)
-	p.reload("b", like+p.PairYAML)
+	p.reload("b", like+p.EntryYAML)
 	p.reload("a", like)
 	if _, err := p.give("b", strings.Replace(entry, p.Addr["b"], "192.0.2.77:7420", 1), false); err == nil {
 		t.Error("a takes a VM whose other host is a stranger")
@@ -91,7 +91,7 @@ func TestEntryWithoutSpare(t *testing.T) {
 func TestNewEntryIsRefused(t *testing.T) {
 	p := newSpareSite(t)
 	qemutest.UseBuild(t, qemutest.SecondaryDies)
-	entry, image := p.describeSecondPair("brnew", ""), filepath.Join(p.Dir, "h.raw")
+	entry, image := p.describeSecondVM("brnew", ""), filepath.Join(p.Dir, "h.raw")
 	for want, edit := range map[string][2]string{
 		"there is no bridge nosuch":    {"bridge: brnew", "bridge: nosuch"},
 		"VM g has the MAC address":     {"34:57", "34:56"},
@@ -123,7 +123,7 @@ func TestAbandonedEntry(t *testing.T) {
 	t.Parallel()
 	need.QEMU(t)
 	p := newSpareSite(t)
-	entry, takeBack := p.describeSecondPair("brnew", ""), api.SiteChange{Pair: "h", Remove: true}
+	entry, takeBack := p.describeSecondVM("brnew", ""), api.SiteChange{Pair: "h", Remove: true}
 	for _, memory := range []string{"128M", "96M"} {
 		_, err := p.give("a", strings.NewReplacer("64M", memory, "vm1", "vm0").Replace(entry), false)
 		must.OK(t, err)
@@ -141,7 +141,7 @@ func TestAbandonedEntry(t *testing.T) {
 	p.awaitProtection("h", 0)
 	_, err = p.hosts["a"].client.Do(t.Context(), "h", pair.OpSwitchover, api.OpRequest{})
 	must.OK(t, err)
-	p.awaitPair("a", "h", "the secondary", func(st api.PairStatus) bool { return st.Protected() && st.Speaker == "b" })
+	p.awaitVM("a", "h", "the secondary", func(st api.PairStatus) bool { return st.Protected() && st.Speaker == "b" })
 	p.reload("a", "")
 	if _, err := p.give("a", entry, false); err == nil || !strings.Contains(err.Error(), "host b already has a VM h") {
 		t.Errorf("another entry for a VM that runs: %v", err)

@@ -93,8 +93,8 @@ func (d *Daemon) Own() placement.Facts {
 }
 
 func (d *Daemon) sendFacts(to string) {
-	pairs := collectStatuses(d.roster.Drivers(), (*driver.Driver).Status)
-	f := facts{Host: d.entry(), Views: makeViews(pairs), Fallbacks: peer.CollectFallbacks(pairs), Tries: true, Told: d.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: d.roster.Digest()}
+	vms := collectStatuses(d.roster.Drivers(), (*driver.Driver).Status)
+	f := facts{Host: d.entry(), Views: makeViews(vms), Fallbacks: peer.CollectFallbacks(vms), Tries: true, Told: d.notifier.Load().Told(), TimeLost: map[string]time.Duration{}, Site: d.roster.Digest()}
 	for _, drv := range d.roster.Drivers() {
 		if lost, primary := drv.TimeLost(); primary {
 			f.TimeLost[drv.Name()] = lost

@@ -18,7 +18,7 @@ func TestOnlyCopyIsNotFenced(t *testing.T) {
 	p := newTestPair(t)
 	p.bare = true
 	ran := filepath.Join(p.Dir, "ran")
-	p.PairYAML = "    fencing: {required: true, command: [/bin/touch, " + ran + "]}\n" + p.describeSecondPair("br0", "")
+	p.EntryYAML = "    fencing: {required: true, command: [/bin/touch, " + ran + "]}\n" + p.describeSecondVM("br0", "")
 	p.start("a")
 	b := p.start("b")
 	p.awaitProtection("g", 0)
@@ -26,9 +26,9 @@ func TestOnlyCopyIsNotFenced(t *testing.T) {
 	p.mustSet("a", "h", "auto_protect", "false")
 	p.awaitValue("a", "h", "auto_protect", "false")
 	p.Hosts.QEMU(platform.VMDir(b.cfg.RunDir, "h")).Die("signal: killed")
-	must.Come(t, "h alone on a", func() bool { st, _ := p.hosts["a"].daemon.PairStatus("h"); return st.State == "solo" })
+	must.Come(t, "h alone on a", func() bool { st, _ := p.hosts["a"].daemon.VMStatus("h"); return st.State == "solo" })
 	p.cutPower("a")
-	p.awaitPair("b", "g", "the takeover of g", func(s api.PairStatus) bool { return s.State == "solo" })
+	p.awaitVM("b", "g", "the takeover of g", func(s api.PairStatus) bool { return s.State == "solo" })
 	if _, err := os.Stat(ran); err == nil || !strings.Contains(b.log.String(), "host a may have the only copy of VM h") {
 		t.Errorf("the command's trace: %v; the log:\n%s", err, b.log)
 	}

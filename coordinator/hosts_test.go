@@ -90,7 +90,7 @@ func (p *testPair) create(name, entry string) {
 func (p *testPair) awaitCopies(name, primary, secondary string) (st api.PairStatus) {
 	p.T.Helper()
 	for _, host := range []string{secondary, primary} {
-		p.awaitPair(host, name, "protection of "+primary+" by "+secondary, func(now api.PairStatus) bool {
+		p.awaitVM(host, name, "protection of "+primary+" by "+secondary, func(now api.PairStatus) bool {
 			st = now
 			return now.Protected() && now.Speaker == primary && now.Standby == secondary
 		})
@@ -106,7 +106,7 @@ func (p *testPair) switchOff(hosts ...string) {
 	}
 	for _, name := range hosts {
 		n := p.hosts[name]
-		vms := n.daemon.roster.PairNames()
+		vms := n.daemon.roster.VMNames()
 		n.stop(p.T)
 		for _, vm := range vms {
 			if v := p.Hosts.QEMU(platform.VMDir(n.cfg.RunDir, vm)); v != nil {
@@ -231,7 +231,7 @@ func TestFailedStartIsTakenBack(t *testing.T) {
 		_, err := a.client.ChangeSite(t.Context(), q)
 		must.OK(t, err)
 	}
-	p.awaitPair("a", "h", "a failed start", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "no luck") })
+	p.awaitVM("a", "h", "a failed start", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "no luck") })
 	p.addHost("a", "c") // the member tries to join now, and not in some seconds
 	_, err := a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "h", Remove: true})
 	must.OK(t, err)
@@ -259,7 +259,7 @@ func (p *testPair) addHost(on, name string) (open []api.ConfigChange) {
 func (p *testPair) awaitHosts(name string, hosts ...string) {
 	p.T.Helper()
 	for _, host := range hosts {
-		p.awaitPair(host, name, fmt.Sprint("the hosts ", hosts), func(api.PairStatus) bool {
+		p.awaitVM(host, name, fmt.Sprint("the hosts ", hosts), func(api.PairStatus) bool {
 			d := p.hosts[host].daemon.roster.Driver(name)
 			return d != nil && slices.Equal(d.Config().Peers(""), hosts)
 		})
@@ -344,14 +344,14 @@ func TestAddedHostRefusesAsASpareDoes(t *testing.T) {
 	need.QEMU(t)
 	p := newTestPair(t)
 	p.VMYAML, p.NetworkYAML = ", reach: [everything]", `network: {bridge: brnew, tap: vm0, mac: "52:54:00:12:34:56"}`
-	p.PairYAML = p.describeSecondPair("brnew", "") + "    auto_protect: false\n    disks: [{path: {dir}/h.raw, format: raw, size: 1M}]\n"
+	p.EntryYAML = p.describeSecondVM("brnew", "") + "    auto_protect: false\n    disks: [{path: {dir}/h.raw, format: raw, size: 1M}]\n"
 	p.startEtcd()
 	for _, name := range []string{"a", "b", "c"} {
 		p.start(name)
 	}
 	p.awaitLinks("a", "b", "c")
 	p.awaitCopies("g", "a", "b")
-	p.awaitPair("a", "h", "its record", func(st api.PairStatus) bool { return st.Generation > 0 })
+	p.awaitVM("a", "h", "its record", func(st api.PairStatus) bool { return st.Generation > 0 })
 	image := filepath.Join(p.Dir, "a", "h.raw")
 	must.OK(t, os.WriteFile(image, []byte("all that is left of a VM"), 0o600))
 	open := p.addHost("a", "c")
@@ -388,7 +388,7 @@ func TestMovedCopyStays(t *testing.T) {
 				}
 				_, err = a.Restart(t.Context(), "g")
 				must.OK(t, err)
-				st := p.awaitPair("a", "g", "protection", func(st api.PairStatus) bool { return st.Protected() && st.Generation > before.Generation })
+				st := p.awaitVM("a", "g", "protection", func(st api.PairStatus) bool { return st.Protected() && st.Generation > before.Generation })
 				if st.Standby != "c" {
 					t.Fatalf("the copy is on host %s", st.Standby)
 				}
@@ -596,7 +596,7 @@ func TestLostHostIsRemoved(t *testing.T) {
 	}
 	p.switchOff("a")
 	must.Come(t, "the loss of a", func() bool { return !b.daemon.peers.Connected("a") })
-	p.awaitPair("b", "g", "an attempt to protect it", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "host a does not answer") })
+	p.awaitVM("b", "g", "an attempt to protect it", func(st api.PairStatus) bool { return strings.Contains(st.Reason, "host a does not answer") })
 	for range 2 {
 		answers, err := p.removeHost("b", "a", false)
 		if must.OK(t, err); !strings.Contains(fmt.Sprint(answers), "still lists host a for g") {
@@ -658,7 +658,7 @@ func TestHostWithTheOnlyCopyStays(t *testing.T) {
 	must.OK(t, err)
 	p.switchOff("a")
 	b = p.start("b").client
-	p.awaitPair("b", "h", "the record", func(st api.PairStatus) bool { return st.Speaker == "a" })
+	p.awaitVM("b", "h", "the record", func(st api.PairStatus) bool { return st.Speaker == "a" })
 	refuses("its primary is on host a")
 
 	// As if a had only lost its link to b.

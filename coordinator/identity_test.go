@@ -58,9 +58,9 @@ func TestCDReachesNewHost(t *testing.T) {
 	there, missing := filepath.Join(dir, "a", "seed.iso"), filepath.Join(dir, "b", "seed.iso")
 	must.OK(t, os.Mkdir(filepath.Dir(there), 0o700))
 	must.OK(t, os.WriteFile(there, content, 0o600))
-	p.PairYAML = "    cdroms: [" + there + "]\n"
+	p.EntryYAML = "    cdroms: [" + there + "]\n"
 	p.start("a")
-	p.PairYAML = "    cdroms: [" + missing + "]\n"
+	p.EntryYAML = "    cdroms: [" + missing + "]\n"
 	p.start("b")
 	p.protected("a", "b")
 	if got, err := os.ReadFile(missing); err != nil || !bytes.Equal(got, content) {

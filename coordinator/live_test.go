@@ -76,7 +76,7 @@ func TestPausedVMTakesSettings(t *testing.T) {
 	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
 	must.OK(t, err)
 	p.mustSet("b", "g", "mode", "epoch")
-	if st, _ := p.hosts["a"].daemon.PairStatus("g"); !st.Paused || !strings.HasPrefix(st.Mode, "epoch") {
+	if st, _ := p.hosts["a"].daemon.VMStatus("g"); !st.Paused || !strings.HasPrefix(st.Mode, "epoch") {
 		t.Errorf("afterwards: %+v", st)
 	}
 	if _, err := p.set("b", "g", "encryption", "plain"); err == nil || !strings.Contains(err.Error(), "paused") {

@@ -48,7 +48,7 @@ func (d *Daemon) TestNotify(ctx context.Context) ([]api.NotifyTry, error) {
 // noticeBoard caches what lookAtGuests has last read from the registry and the timeline.
 type noticeBoard struct {
 	asked  time.Time // when the VMs were read from the registry
-	pairs  []registry.Pair
+	vms    []registry.Pair
 	digest string                      // of the timeline from which events was made
 	events map[string][]timeline.Entry // that this host has written, by VM
 }
@@ -79,12 +79,12 @@ func (d *Daemon) lookAtGuests(board *noticeBoard) []notify.Guest {
 			if time.Since(board.asked) > registryEvery {
 				ctx, cancel := context.WithTimeout(d.ctx, d.cfg.Arbiter.Limit())
 				// Without an answer, this host knows of no other host that runs the VM.
-				board.pairs, _ = r.Pairs(ctx)
+				board.vms, _ = r.VMs(ctx)
 				board.asked = time.Now()
 				cancel()
 			}
 			var views []registry.View
-			for _, p := range board.pairs {
+			for _, p := range board.vms {
 				for _, v := range p.Views {
 					if p.Name == st.Pair && v.Node != d.cfg.Node && time.Since(v.Updated) < aliveFor {
 						views = append(views, v)

@@ -37,9 +37,9 @@ func TestMessages(t *testing.T) {
 	p := newTestPair(t)
 	p.bare = true
 	start := func(name string) {
-		p.PairYAML = fmt.Sprintf("notify: {after: 2s, webhook: {url: %q}}\n", server.URL)
+		p.EntryYAML = fmt.Sprintf("notify: {after: 2s, webhook: {url: %q}}\n", server.URL)
 		p.start(name)
-		p.PairYAML = ""
+		p.EntryYAML = ""
 	}
 	start("a")
 	start("b")
@@ -153,7 +153,7 @@ func TestEachOutageIsReported(t *testing.T) {
 				return slices.DeleteFunc(slices.Clone(events), func(e notify.Event) bool { return e.Booted != (kind == "booted") || !e.Booted && e.Event != kind })
 			}
 			p := outage{testPair: newTestPair(t)}
-			p.bare, p.PairYAML = true, fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
+			p.bare, p.EntryYAML = true, fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
 			p.VMYAML = ", on_crash: reboot"
 			if strings.Contains(name, "witness") {
 				p.etcd = p.startEtcd()
@@ -211,7 +211,7 @@ func TestAlertMessages(t *testing.T) {
 	defer server.Close()
 	p := newTestPair(t)
 	p.bare = true
-	p.PairYAML = fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
+	p.EntryYAML = fmt.Sprintf("notify: {after: 1s, webhook: {url: %q}}\n", server.URL)
 	p.start("a")
 	await := func(subject string) {
 		t.Helper()

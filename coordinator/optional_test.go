@@ -46,7 +46,7 @@ func TestStartWithoutOptionalParts(t *testing.T) {
 	token, line, err := web.NewToken("grafana", web.Read)
 	must.OK(t, err)
 	must.OK(t, os.WriteFile(tokens, []byte("grafana read\n"), 0o600))
-	p.PairYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
+	p.EntryYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
 	var taken []net.Listener
 	for _, addr := range []string{address, p.Addr["a"]} {
 		ln, err := net.Listen("tcp", addr)

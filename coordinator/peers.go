@@ -128,9 +128,9 @@ func (d *Daemon) acceptNet(ctx context.Context, raw net.Conn) error {
 	var drv *driver.Driver
 	var number uint64
 	link, err := d.opt.Platform.Link(ctx, raw, d.id.Server(d.peers.Names()), true, proxy.Hello{}, func(h proxy.Hello) error {
-		drv, number = d.roster.Driver(h.Pair), h.Session
+		drv, number = d.roster.Driver(h.VM), h.Session
 		if drv == nil {
-			return fmt.Errorf("VM %q is not known here", h.Pair)
+			return fmt.Errorf("VM %q is not known here", h.VM)
 		}
 		return drv.Sessions.ExpectLink(h)
 	})
@@ -150,9 +150,9 @@ func (d *Daemon) acceptStream(ctx context.Context, class peer.Class, raw net.Con
 	if err != nil {
 		return err
 	}
-	switch drv := d.roster.Driver(in.Greeting.Pair); {
+	switch drv := d.roster.Driver(in.Greeting.VM); {
 	case drv == nil:
-		return session.Refuse(in.Conn, fmt.Errorf("VM %q is not known here", in.Greeting.Pair))
+		return session.Refuse(in.Conn, fmt.Errorf("VM %q is not known here", in.Greeting.VM))
 	case class == peer.ClassDisk:
 		return drv.Sessions.AcceptDisk(ctx, in)
 	default:

@@ -10,7 +10,7 @@ import (
 
 // A spare host makes and retires the drivers of VMs while clients ask for these VMs, on any route.
 // With -race, every access to shared data without its lock is found.
-func TestRoutesWhilePairsComeAndGo(t *testing.T) {
+func TestRoutesWhileVMsComeAndGo(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.bare = true

@@ -38,9 +38,9 @@ func (d *Daemon) views() []registry.View {
 	return makeViews(collectStatuses(d.roster.Drivers(), (*driver.Driver).Status))
 }
 
-func makeViews(pairs []api.PairStatus) []registry.View {
+func makeViews(vms []api.PairStatus) []registry.View {
 	views := []registry.View{}
-	for _, st := range pairs {
+	for _, st := range vms {
 		v := registry.View{
 			Pair: st.Pair, Node: st.Node, State: st.State, Role: st.Role, Generation: st.Generation,
 			Protected: st.Protected(), Reason: st.Reason, Since: st.Since, Updated: time.Now(),
@@ -131,12 +131,12 @@ func (d *Daemon) learnHosts(r registry.Registry) error {
 	return nil
 }
 
-// ForgetPair removes a deleted VM from the registry.
-func (d *Daemon) ForgetPair(name string) {
+// ForgetVM removes a deleted VM from the registry.
+func (d *Daemon) ForgetVM(name string) {
 	if r := d.registry; r != nil {
 		ctx, cancel := context.WithTimeout(d.ctx, d.cfg.Arbiter.Limit())
 		defer cancel()
-		if err := r.ForgetPair(ctx, name); err != nil {
+		if err := r.ForgetVM(ctx, name); err != nil {
 			d.log.Warn().Err(err).Str("pair", name).Msg("the registry still has the deleted VM")
 		}
 	}
@@ -151,7 +151,7 @@ func (d *Daemon) Cluster(ctx context.Context) api.Cluster {
 		defer cancel()
 		hosts, err := r.Hosts(ctx)
 		if err == nil {
-			c.Pairs, err = r.Pairs(ctx)
+			c.Pairs, err = r.VMs(ctx)
 		}
 		if err == nil {
 			c.Source = "registry"
@@ -226,13 +226,13 @@ func (d *Daemon) findNewestEntry(e registry.Node) registry.Node {
 // and those that other hosts have reported over their links.
 func (d *Daemon) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
 	hosts := []api.ClusterNode{{Node: d.entry()}}
-	pairs := map[string]*registry.Pair{}
+	vms := map[string]*registry.Pair{}
 	add := func(views []registry.View) {
 		for _, v := range views {
-			if pairs[v.Pair] == nil {
-				pairs[v.Pair] = &registry.Pair{Name: v.Pair}
+			if vms[v.Pair] == nil {
+				vms[v.Pair] = &registry.Pair{Name: v.Pair}
 			}
-			pairs[v.Pair].Views = append(pairs[v.Pair].Views, v)
+			vms[v.Pair].Views = append(vms[v.Pair].Views, v)
 		}
 	}
 	add(d.views())
@@ -242,14 +242,14 @@ func (d *Daemon) collectFromLinks() ([]api.ClusterNode, []registry.Pair) {
 	}
 	add(views)
 	for _, drv := range d.roster.Drivers() {
-		if p := pairs[drv.Name()]; p != nil {
+		if p := vms[drv.Name()]; p != nil {
 			p.Record = drv.LastRecord()
 		}
 	}
 	slices.SortFunc(hosts, func(a, b api.ClusterNode) int { return strings.Compare(a.Name, b.Name) })
 	all := []registry.Pair{}
-	for _, name := range slices.Sorted(maps.Keys(pairs)) {
-		p := pairs[name]
+	for _, name := range slices.Sorted(maps.Keys(vms)) {
+		p := vms[name]
 		slices.SortFunc(p.Views, func(a, b registry.View) int { return strings.Compare(a.Node, b.Node) })
 		all = append(all, *p)
 	}

@@ -21,8 +21,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// describeSecondPair returns the entry of a VM h, with more keys.
-func (p *testPair) describeSecondPair(bridge, more string) string {
+// describeSecondVM returns the entry of a VM h, with more keys.
+func (p *testPair) describeSecondVM(bridge, more string) string {
 	return fmt.Sprintf(`
   - name: h
     nodes: [{name: a, address: %q}, {name: b, address: %q}]
@@ -35,7 +35,7 @@ func (p *testPair) describeSecondPair(bridge, more string) string {
 // reload writes a host's file, with more behind the entry of g, and has the file applied.
 func (p *testPair) reload(host, more string) []api.ConfigChange {
 	p.T.Helper()
-	p.PairYAML = more
+	p.EntryYAML = more
 	p.Config(host)
 	answer, err := p.hosts[host].client.Reload(p.T.Context())
 	must.OK(p.T, err)
@@ -54,13 +54,13 @@ func (p *testPair) expectReload(host, more string, want api.ConfigChange) {
 	}
 }
 
-// awaitPair is await for a host with several VMs.
-func (p *testPair) awaitPair(host, name, what string, cond func(api.PairStatus) bool) api.PairStatus {
+// awaitVM is await for a host with several VMs.
+func (p *testPair) awaitVM(host, name, what string, cond func(api.PairStatus) bool) api.PairStatus {
 	p.T.Helper()
 	var st api.PairStatus
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		var known bool
-		if st, known = p.hosts[host].daemon.PairStatus(name); known && cond(st) {
+		if st, known = p.hosts[host].daemon.VMStatus(name); known && cond(st) {
 			return st
 		}
 	}
@@ -72,8 +72,8 @@ func (p *testPair) awaitPair(host, name, what string, cond func(api.PairStatus) 
 func (p *testPair) awaitProtection(name string, after uint64) api.PairStatus {
 	p.T.Helper()
 	isProtected := func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > after }
-	p.awaitPair("b", name, "protection", isProtected)
-	return p.awaitPair("a", name, "protection", isProtected)
+	p.awaitVM("b", name, "protection", isProtected)
+	return p.awaitVM("a", name, "protection", isProtected)
 }
 
 // TestReloadTouchesOnlyWhatItNames follows a second VM from its first entry to its removal. The
@@ -84,7 +84,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 		t.Run(order[0]+" first", func(t *testing.T) {
 			p := newProtectedPair(t)
 			g, primary, secondary := p.awaitProtection("g", 0), p.QEMU("a"), p.QEMU("b")
-			h := p.describeSecondPair("br0", "")
+			h := p.describeSecondVM("br0", "")
 			for _, host := range order {
 				p.expectReload(host, h, api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Applied: true})
 			}
@@ -93,7 +93,7 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 				t.Errorf("the same keys: %+v", changes)
 			}
 
-			h = p.describeSecondPair("br0", "    mode: epoch\n")
+			h = p.describeSecondVM("br0", "    mode: epoch\n")
 			p.expectReload(order[0], h, api.ConfigChange{Pair: "h", Kind: api.ConfigChanged, Keys: []string{"mode"}, Applied: true})
 			generation := st.Generation
 			st = p.awaitProtection("h", 0)
@@ -127,7 +127,7 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 	p := newProtectedPair(t)
 	st, guest := p.awaitProtection("g", 0), p.QEMU("a")
 	for i := range 5 {
-		p.PairYAML = fmt.Sprintf("    state: {encryption: %s}\n", []string{"plain", "tls"}[i%2])
+		p.EntryYAML = fmt.Sprintf("    state: {encryption: %s}\n", []string{"plain", "tls"}[i%2])
 		done := make(chan error, len(p.hosts))
 		for name, n := range p.hosts {
 			p.Config(name)
@@ -162,7 +162,7 @@ func TestReloadRefuses(t *testing.T) {
 	p.expectReload("a", "    disks: [{path: \"{dir}/new.qcow2\", size: 1M}]\n",
 		api.ConfigChange{Pair: "g", Kind: api.ConfigChanged, Keys: []string{"disks"}, Reason: "colod shutdown g"})
 	a.plat.FailPaths("br1", syscall.ENODEV)
-	p.expectReload("a", p.describeSecondPair("br1", ""), api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Reason: syscall.ENODEV.Error()})
+	p.expectReload("a", p.describeSecondVM("br1", ""), api.ConfigChange{Pair: "h", Kind: api.ConfigAdded, Reason: syscall.ENODEV.Error()})
 
 	text, err := os.ReadFile(a.cfg.File)
 	must.OK(t, err)
@@ -207,7 +207,7 @@ func TestReloadGoesBack(t *testing.T) {
 	a.plat.FailPaths("br1", nil)
 	change.Reason, change.Applied = "", true
 	p.expectReload("a", "", change)
-	p.awaitPair("a", "g", "the memory of the stop", func(s api.PairStatus) bool { return s.State == "stopped" })
+	p.awaitVM("a", "g", "the memory of the stop", func(s api.PairStatus) bool { return s.State == "stopped" })
 	_, err = a.client.Do(t.Context(), "g", pair.OpStart, api.OpRequest{})
 	must.OK(t, err)
 	p.protected("a", "b")
@@ -325,15 +325,15 @@ func TestReloadKnowsTheSpare(t *testing.T) {
 	p.await("a", "the spare after the reload", seesSpare)
 }
 
-// TestRemovedPairIsRefused: the primary's host still counts the other host as ready, and gets an
+// TestRemovedVMIsRefused: the primary's host still counts the other host as ready, and gets an
 // answer.
-func TestRemovedPairIsRefused(t *testing.T) {
+func TestRemovedVMIsRefused(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.PairYAML = p.describeSecondPair("br0", "    auto_protect: false\n")
+	p.EntryYAML = p.describeSecondVM("br0", "    auto_protect: false\n")
 	a := p.start("a")
 	p.start("b")
-	p.awaitPair("a", "h", "service", func(s api.PairStatus) bool { return s.State == "solo" && s.Peer.State == "standby" })
+	p.awaitVM("a", "h", "service", func(s api.PairStatus) bool { return s.State == "solo" && s.Peer.State == "standby" })
 	p.expectReload("b", "", api.ConfigChange{Pair: "h", Kind: api.ConfigRemoved, Applied: true})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -20,7 +20,7 @@ import (
 func TestReports(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.PairYAML = "    tolerances:\n      - {name: date, port: 80, header: Date}\n"
+	p.EntryYAML = "    tolerances:\n      - {name: date, port: 80, header: Date}\n"
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")

@@ -105,7 +105,7 @@ func newRemoteSite(t *testing.T) *remoteSite {
 	p.storeCrash()
 	for _, host := range []string{"a", "b"} {
 		s.address[host] = platformtest.FreeAddr(t)
-		p.PairYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", s.address[host], s.tokenFile)
+		p.EntryYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", s.address[host], s.tokenFile)
 		p.start(host)
 	}
 	p.protected("a", "b")

@@ -101,7 +101,7 @@ func TestSecretsOfTheGuest(t *testing.T) {
 	for _, payload := range []string{"full", "redact", "none"} {
 		t.Run(payload, func(t *testing.T) {
 			p := newTestPair(t)
-			p.PairYAML = fmt.Sprintf("reports: {payload: %s}\n", payload)
+			p.EntryYAML = fmt.Sprintf("reports: {payload: %s}\n", payload)
 			a := p.start("a")
 			p.start("b")
 			p.protected("a", "b")
@@ -143,7 +143,7 @@ func TestSecretsOfTheGuest(t *testing.T) {
 			}
 			// Once the setting is another, it also covers what was written before.
 			a.stop(t)
-			p.PairYAML = "reports: {payload: none}\n"
+			p.EntryYAML = "reports: {payload: none}\n"
 			a = p.start("a")
 			p.await("a", "the pair", func(s api.PairStatus) bool { return s.State != "" })
 			for where, forms := range waysOut(t, p, a) {

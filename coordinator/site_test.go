@@ -41,7 +41,7 @@ func (p *testPair) mustSet(host, name string, words ...string) {
 // awaitValue waits until a host runs a VM with this value.
 func (p *testPair) awaitValue(host, name, key, want string) {
 	p.T.Helper()
-	p.awaitPair(host, name, key+"="+want, func(api.PairStatus) bool {
+	p.awaitVM(host, name, key+"="+want, func(api.PairStatus) bool {
 		d := p.hosts[host].daemon.roster.Driver(name)
 		return d != nil && d.Config().ListValues()[key] == want
 	})
@@ -52,7 +52,7 @@ func (p *testPair) awaitValue(host, name, key, want string) {
 func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.PairYAML = p.describeSecondPair("br0", "")
+	p.EntryYAML = p.describeSecondVM("br0", "")
 	p.start("a")
 	b := p.start("b")
 	g, h := p.awaitProtection("g", 0), p.awaitProtection("h", 0)
@@ -64,7 +64,7 @@ func TestSetTouchesOnlyWhatItNames(t *testing.T) {
 	}
 	p.mustSet("a", "h", "memory", "128M")
 	for _, host := range []string{"a", "b"} {
-		st, _ := p.hosts[host].daemon.PairStatus("h")
+		st, _ := p.hosts[host].daemon.VMStatus("h")
 		if st.Generation != live.Generation || !slices.Equal(st.Pending, []string{"vm.memory=128M"}) {
 			t.Errorf("a pending setting on %s: %+v", host, st)
 		}
@@ -109,7 +109,7 @@ func TestChangesAtOnce(t *testing.T) {
 	}
 	wg.Wait()
 	for name, n := range p.hosts {
-		p.awaitPair(name, "g", "both tolerances", func(api.PairStatus) bool {
+		p.awaitVM(name, "g", "both tolerances", func(api.PairStatus) bool {
 			d := n.daemon.roster.Driver("g")
 			return d != nil && len(d.Config().Tolerances) == 2
 		})
@@ -302,12 +302,12 @@ func TestImagesGoWithTheGuest(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if left := slices.Concat(a.daemon.roster.PairNames(), b.daemon.roster.PairNames()); len(left) > 0 {
+	if left := slices.Concat(a.daemon.roster.VMNames(), b.daemon.roster.VMNames()); len(left) > 0 {
 		t.Errorf("pairs: %v", left)
 	}
 	_, err = a.client.ChangeSite(t.Context(), api.SiteChange{Pair: "g", Keep: true})
 	must.OK(t, err)
-	p.reload("a", p.PairYAML)
+	p.reload("a", p.EntryYAML)
 	p.awaitState("a", "stopped", "none")
 }
 

@@ -18,7 +18,7 @@ import (
 func newOrderedSite(t *testing.T, delay string) *testPair {
 	p := newTestPair(t)
 	p.bare = true
-	p.PairYAML = p.describeSecondPair("br0", "")
+	p.EntryYAML = p.describeSecondVM("br0", "")
 	p.start("a")
 	p.start("b")
 	p.awaitProtection("g", 0)
@@ -48,7 +48,7 @@ func (p *testPair) awaitRunning(name string) time.Time {
 	p.T.Helper()
 	must.Come(p.T, "the start of "+name, func() bool {
 		for _, n := range p.hosts {
-			if st, _ := n.daemon.PairStatus(name); st.Role == "speaker" && st.VM != nil {
+			if st, _ := n.daemon.VMStatus(name); st.Role == "speaker" && st.VM != nil {
 				return true
 			}
 		}
@@ -62,7 +62,7 @@ func (p *testPair) awaitWaiting() (host string) {
 	p.T.Helper()
 	must.Come(p.T, "the wait of g", func() bool {
 		for name, n := range p.hosts {
-			if st, _ := n.daemon.PairStatus("g"); strings.Contains(st.Reason, "it starts after h") {
+			if st, _ := n.daemon.VMStatus("g"); strings.Contains(st.Reason, "it starts after h") {
 				host = name
 			}
 		}
@@ -100,7 +100,7 @@ func TestStartOrderDelaysOnlyAnAutomaticBoot(t *testing.T) {
 	must.OK(t, err)
 	st := p.awaitProtection("g", 0)
 	p.cutPower(st.Speaker)
-	p.awaitPair(st.Standby, "g", "the takeover", func(s api.PairStatus) bool { return s.State == "solo" })
+	p.awaitVM(st.Standby, "g", "the takeover", func(s api.PairStatus) bool { return s.State == "solo" })
 	first := p.QEMU(st.Standby)
 	first.Die("crashed")
 	must.Come(t, "the restart", func() bool { return p.QEMU(st.Standby) != first })

@@ -50,11 +50,11 @@ func tryWriting(path string) error {
 // checkStorage warns before the file systems of the images are full. Both hosts have the same
 // images, so they tend to fill up at the same moment, and a takeover does not help then.
 func (d *Daemon) checkStorage(context.Context) error {
-	var pairs []*config.Pair
+	var vms []*config.Pair
 	for _, drv := range d.roster.Drivers() {
-		pairs = append(pairs, drv.Config())
+		vms = append(vms, drv.Config())
 	}
-	if err := diskspace.Check(d.cfg.StateDir, config.ListOwnImages(pairs)); err != nil {
+	if err := diskspace.Check(d.cfg.StateDir, config.ListOwnImages(vms)); err != nil {
 		return supervise.Certain(err)
 	}
 	return nil

@@ -45,8 +45,8 @@ func collectStatuses(ds []*driver.Driver, of func(*driver.Driver) (api.PairStatu
 	return kept
 }
 
-// PairStatus returns the status of a VM, and whether this host knows the VM.
-func (d *Daemon) PairStatus(name string) (api.PairStatus, bool) {
+// VMStatus returns the status of a VM, and whether this host knows the VM.
+func (d *Daemon) VMStatus(name string) (api.PairStatus, bool) {
 	drv := d.roster.Driver(name)
 	if drv != nil {
 		return d.statusOf(drv)

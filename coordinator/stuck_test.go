@@ -16,7 +16,7 @@ import (
 
 // A VM whose driver's loop is blocked is shown as such, with what is known of it, and hides no
 // other VM.
-func TestStuckPairHidesNoOther(t *testing.T) {
+func TestStuckVMHidesNoOther(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	a := p.start("a")
@@ -43,7 +43,7 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 		Pairs       []status
 		Supervision []api.SupervisedPart
 	}
-	pairs := func() map[string]status {
+	vms := func() map[string]status {
 		t.Helper()
 		st.Pairs, st.Supervision = nil, nil
 		must.OK(t, json.Unmarshal([]byte(get("/v1/status")), &st))
@@ -53,7 +53,7 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 		}
 		return all
 	}
-	if all := pairs(); all["g"].State != "solo" || all["g"].Problem != "" || all["h"].State == "" || !strings.Contains(all["h"].Problem, "has not answered") {
+	if all := vms(); all["g"].State != "solo" || all["g"].Problem != "" || all["h"].State == "" || !strings.Contains(all["h"].Problem, "has not answered") {
 		t.Errorf("the pairs are %+v", all)
 	}
 	if s := get("/v1/pairs/h"); !strings.Contains(s, "has not answered") {
@@ -65,8 +65,8 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 	if s := get("/v1/cluster"); !strings.Contains(s, `"name":"g"`) || !strings.Contains(s, `"name":"h"`) {
 		t.Errorf("the cluster lacks a pair: %s", s)
 	}
-	maintained := func(pair string) *api.MaintenanceInfo {
-		st, _ := a.daemon.PairStatus(pair)
+	maintained := func(vm string) *api.MaintenanceInfo {
+		st, _ := a.daemon.VMStatus(vm)
 		return st.Maintenance
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -77,15 +77,15 @@ func TestStuckPairHidesNoOther(t *testing.T) {
 	named := func(p api.SupervisedPart) bool { return p.Part == "pair/h/loop" && p.State == "failed" }
 	for !slices.ContainsFunc(st.Supervision, named) {
 		time.Sleep(10 * time.Millisecond)
-		pairs()
+		vms()
 	}
 
 	goOn()
-	for pairs()["h"].Problem != "" {
+	for vms()["h"].Problem != "" {
 		time.Sleep(10 * time.Millisecond)
 	}
 	answer := a.plat.DataPath().Hang() // the data path of the VM that was opened last
-	all := pairs()
+	all := vms()
 	answer()
 	if all["g"].Problem != "" || !strings.Contains(all["h"].Problem, "data path has not answered") {
 		t.Errorf("while a data path stands still, the pairs are %+v", all)

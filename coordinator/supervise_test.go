@@ -35,8 +35,8 @@ func TestSupervision(t *testing.T) {
 			}
 		}
 	}
-	loop := supervise.PairPart("g", supervise.PartLoop)
-	names := []string{"arbiter", "node/b", loop, supervise.PairPart("g", supervise.PartProxy), supervise.PairPart("g", "output")}
+	loop := supervise.VMPart("g", supervise.PartLoop)
+	names := []string{"arbiter", "node/b", loop, supervise.VMPart("g", supervise.PartProxy), supervise.VMPart("g", "output")}
 	if a.peers.HasHeartbeats() { // the UDP ports of the test were free
 		names = append(names, "heartbeats", "node/b/path/0")
 	}

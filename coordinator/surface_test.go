@@ -30,9 +30,9 @@ func TestOverTLS(t *testing.T) {
 	tokens := filepath.Join(p.Dir, "tokens")
 	must.OK(t, os.WriteFile(tokens, []byte(line+"\n"), 0o600))
 	address := platformtest.FreeAddr(t)
-	p.PairYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
+	p.EntryYAML = fmt.Sprintf("api: {listen: %q, tokens: %q}\n", address, tokens)
 	p.start("a")
-	p.PairYAML = ""
+	p.EntryYAML = ""
 	p.start("b")
 	p.protected("a", "b")
 	pool := x509.NewCertPool()

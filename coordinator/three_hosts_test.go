@@ -278,7 +278,7 @@ func TestFencing(t *testing.T) {
 	p := newTestPair(t)
 	p.bare = true
 	ran, ok := filepath.Join(p.Dir, "ran"), filepath.Join(p.Dir, "ok")
-	p.PairYAML = "    fencing: {command: [/bin/sh, -c, 'echo {node} {pair} >> " + ran + "; echo no answer from {node} with -p hunter2; test -e " + ok + "'], required: true}\n"
+	p.EntryYAML = "    fencing: {command: [/bin/sh, -c, 'echo {node} {pair} >> " + ran + "; echo no answer from {node} with -p hunter2; test -e " + ok + "'], required: true}\n"
 	p.start("a")
 	p.start("b")
 	p.protected("a", "b")
@@ -413,9 +413,9 @@ func TestFacts(t *testing.T) {
 	}
 }
 
-// TestPeerUpDoesNotWaitForPairs: a VM whose driver's loop is blocked delays neither the report that
+// TestPeerUpDoesNotWaitForVMs: a VM whose driver's loop is blocked delays neither the report that
 // another host is up, nor the later report of that host's loss.
-func TestPeerUpDoesNotWaitForPairs(t *testing.T) {
+func TestPeerUpDoesNotWaitForVMs(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	stuck, goOn := p.hosts["a"].stick("g")

@@ -27,7 +27,7 @@ import (
 func (d *Daemon) newTrial() *trial.Trials {
 	return trial.New(trial.Options{
 		Config: d.cfg, Version: d.opt.Version, Log: d.log, Identity: d.id, Witness: d.arb,
-		Pairs: func() []config.Pair { return d.roster.Applied().Pairs },
+		VMs: func() []config.Pair { return d.roster.Applied().Pairs },
 		// Hosts that share no VM find each other in the registry, some time after their start.
 		Self: d.roster.Self, Partner: d.trialPartner, Wait: 2*registryEvery + 5*time.Second,
 		GivesScreen: func(host string) bool { return d.peers.Peer(host).GivesTrialScreen() },
@@ -42,8 +42,8 @@ func (d *Daemon) newTrial() *trial.Trials {
 			return conn, name, err
 		},
 		Open: d.roster.Add, Discard: d.roster.Discard, Here: d.trialHere,
-		Meet: func(pair, host string) {
-			if drv := d.roster.Driver(pair); drv != nil {
+		Meet: func(vm, host string) {
+			if drv := d.roster.Driver(vm); drv != nil {
 				drv.Peers.Tell(host)
 			}
 		},
@@ -108,15 +108,15 @@ func (d *Daemon) trialPartner(name string) (config.PairNode, error) {
 
 // trialHere returns the state of this host and of its copy of the trial's VM. with is the other
 // host of the trial.
-func (d *Daemon) trialHere(pair, with string) *api.TrialNode {
+func (d *Daemon) trialHere(vm, with string) *api.TrialNode {
 	e := d.entry()
 	t := &api.TrialNode{Node: d.cfg.Node, Colod: d.opt.Version, QEMU: e.QEMU, CPU: e.CPU, CPUs: e.CPUs, MemFree: e.MemFree, Paths: d.describePaths(with)}
 	for _, p := range d.sup.Status() {
-		if strings.HasPrefix(p.Part, supervise.PairPart(pair, "")) && p.State == "failed" {
+		if strings.HasPrefix(p.Part, supervise.VMPart(vm, "")) && p.State == "failed" {
 			t.Faults = append(t.Faults, p)
 		}
 	}
-	if drv := d.roster.Driver(pair); drv != nil {
+	if drv := d.roster.Driver(vm); drv != nil {
 		t.Pair, _ = d.statusOf(drv)
 	}
 	return t

@@ -47,7 +47,7 @@ func (p *testPair) trialIs(host, state, role string) {
 func (p *testPair) noTrial() {
 	p.T.Helper()
 	for name, n := range p.hosts {
-		if got := n.daemon.roster.PairNames(); !slices.Equal(got, []string{"g"}) {
+		if got := n.daemon.roster.VMNames(); !slices.Equal(got, []string{"g"}) {
 			p.T.Errorf("node %s has the pairs %q", name, got)
 		}
 		_ = filepath.WalkDir(filepath.Join(p.Dir, name), func(path string, _ fs.DirEntry, err error) error {

@@ -32,7 +32,7 @@ func (p *testPair) awaitUndone(key, value, undone string) {
 	p.T.Helper()
 	for _, host := range []string{"a", "b"} {
 		p.awaitValue(host, "g", key, value)
-		p.awaitPair(host, "g", "the note "+undone, func(s api.PairStatus) bool { return strings.Contains(s.Undone, undone) && s.State == "protected" })
+		p.awaitVM(host, "g", "the note "+undone, func(s api.PairStatus) bool { return strings.Contains(s.Undone, undone) && s.State == "protected" })
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 func (p *testPair) awaitID(old string) (id string) {
 	p.T.Helper()
 	must.Come(p.T, "one ID on both hosts", func() bool {
-		a, _ := p.hosts["a"].daemon.PairStatus("g")
-		b, _ := p.hosts["b"].daemon.PairStatus("g")
+		a, _ := p.hosts["a"].daemon.VMStatus("g")
+		b, _ := p.hosts["b"].daemon.VMStatus("g")
 		id = a.Identity.String()
 		return id != "" && id != old && id == b.Identity.String()
 	})

@@ -80,7 +80,7 @@ const (
 func newRestarting(t *testing.T, kind string) *restarting {
 	t.Helper()
 	r := &restarting{testPair: newTestPair(t), gates: map[string]*gatedWitness{}, done: make(chan error, 1), starter: "a"}
-	r.bare, r.PairYAML = true, kind
+	r.bare, r.EntryYAML = true, kind
 	if kind == diskVM {
 		must.OK(t, os.WriteFile(r.image(), bytes.Repeat([]byte("n"), imageSize), 0o600))
 	}
@@ -207,7 +207,7 @@ func (r *restarting) awaitNewVM(hosts string, copied *platformtest.QEMU, wanted 
 	for began := time.Now(); time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 		last = nil
 		for host := range strings.SplitSeq(hosts, "") {
-			st, ok := r.hosts[host].daemon.PairStatus("g")
+			st, ok := r.hosts[host].daemon.VMStatus("g")
 			qemu := r.QEMU(host)
 			if ok && st.Role == "speaker" && (st.State == "solo" || st.Protected()) && qemu != r.first && qemu != copied && qemu.Lives() && wanted(st) {
 				return
@@ -550,7 +550,7 @@ func TestOperationsTakeTurns(t *testing.T) {
 				r.release()
 				must.OK(t, <-r.done)
 				must.OK(t, <-second)
-				if st, _ := r.hosts["a"].daemon.PairStatus("g"); name == "reboot" && st.Generation != 5 {
+				if st, _ := r.hosts["a"].daemon.VMStatus("g"); name == "reboot" && st.Generation != 5 {
 					t.Errorf("generation %d is not that of two ends and two starts", st.Generation)
 				}
 				if r.readDisk() != "o" || !r.QEMU("a").Lives() {
@@ -567,7 +567,7 @@ func TestReloadDuringRestore(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, diskVM)
 	r.holdAfter(pressed, r.restore)
-	r.PairYAML = strings.Replace(r.PairYAML, "1M", "2M", 1)
+	r.EntryYAML = strings.Replace(r.EntryYAML, "1M", "2M", 1)
 	r.Config("a")
 	answer, err := r.hosts["a"].client.Reload(t.Context())
 	must.OK(t, err)

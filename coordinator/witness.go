@@ -79,7 +79,7 @@ func repairKept(cfg *config.Config, log zerolog.Logger) witness.Kept {
 		// Take the identity of a successor of the witness. If no identity is known, take that from
 		// the record of any VM that is still configured.
 		isHeir := witnessmove.IsSameLineage(id, note.Witness) && witnessmove.RankInLineage(note.Witness) > witnessmove.RankInLineage(id)
-		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.Pair }) {
+		if isHeir || id == "" && slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == note.Record.VM }) {
 			id = note.Witness
 		}
 	}
@@ -104,7 +104,7 @@ const witnessRetry = 500 * time.Millisecond
 func (d *Daemon) CheckWitness(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.Arbiter.Limit())
 	defer cancel()
-	if err := d.arb.Ready(ctx, d.roster.PairNames()...); err != nil {
+	if err := d.arb.Ready(ctx, d.roster.VMNames()...); err != nil {
 		return err
 	}
 	return d.checkSameWitness()

@@ -95,14 +95,14 @@ func (d *Daemon) reportRecords(a *etcd.Witness) (witnessmove.Report, error) {
 	newest := map[string]witness.Record{}
 	add := func(r witness.Record) {
 		// The record of a finished trial was removed.
-		isFinishedTrial := trial.Is(r.Pair) && d.roster.Driver(r.Pair) == nil
-		if r.Generation > newest[r.Pair].Generation && !isFinishedTrial {
-			newest[r.Pair] = r
+		isFinishedTrial := trial.Is(r.VM) && d.roster.Driver(r.VM) == nil
+		if r.Generation > newest[r.VM].Generation && !isFinishedTrial {
+			newest[r.VM] = r
 		}
 	}
 	for _, r := range a.Seen() {
 		add(r)
-		report.Learned = append(report.Learned, r.Pair)
+		report.Learned = append(report.Learned, r.VM)
 	}
 	for _, note := range saved {
 		// Only records from this witness, its predecessors and its successors count.

@@ -270,7 +270,7 @@ func TestReturningHostStillRuns(t *testing.T) {
 	p.await("a", "an answer", func(api.PairStatus) bool { return true })
 	_, err = a.daemon.AnswerWitness(t.Context(), &witnessmove.Move{To: c.ID})
 	must.OK(t, err)
-	started := witness.Record{Pair: "g", Generation: before.Generation + 1, Primary: "a"}
+	started := witness.Record{VM: "g", Generation: before.Generation + 1, Primary: "a"}
 	_, err = a.daemon.arb.Swap(t.Context(), p.readRecord("a"), started)
 	must.OK(t, err)
 

@@ -22,8 +22,8 @@ func TestTwoWitnesses(t *testing.T) {
 	t.Parallel()
 	for name, stale := range map[string]witness.Record{
 		"no record":           {},
-		"an earlier speaker":  {Pair: "g", Generation: 1, Primary: "b", Reason: "earlier"},
-		"the present speaker": {Pair: "g", Generation: 1, Primary: "a", Reason: "earlier"},
+		"an earlier speaker":  {VM: "g", Generation: 1, Primary: "b", Reason: "earlier"},
+		"the present speaker": {VM: "g", Generation: 1, Primary: "a", Reason: "earlier"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestPair(t)

@@ -54,7 +54,7 @@ var keptTerms = []struct{ path, text, why string }{
 	{"coordinator/health/alerts/table.go", "colod_pair_speaker", "it is PromQL"},
 	{"deploy/lab/workload/image/etc.go", "", "these are files inside the lab's VM, whose name is guest"},
 	{"deploy/lab/workload/image/keys.go", "colod lab guest", "it is the comment of a key"},
-	{"deploy/lab/pair.go", "# Node {{.Node}}", "it is a configuration file"},
+	{"deploy/lab/vm.go", "# Node {{.Node}}", "it is a configuration file"},
 	{"deploy/lab/schedule.go", "", "only developers run campaigns"},
 	{"deploy/lab/torture", "", "only developers run campaigns"},
 }

@@ -178,7 +178,7 @@ type Link struct {
 
 // Hello is the dialling side's request for a link.
 type Hello struct {
-	Pair    string // name of the VM, at most 255 bytes
+	VM      string // name of the VM, at most 255 bytes
 	Session uint64 // number of the session; both hosts know it from the ctl connection
 }
 
@@ -287,13 +287,13 @@ func runHandshake(ctx context.Context, raw net.Conn, conf *tls.Config, server bo
 }
 
 func writeHello(w io.Writer, h Hello) error {
-	if len(h.Pair) == 0 || len(h.Pair) > 255 {
-		return fmt.Errorf("VM name of %d bytes: 1 to 255 are allowed", len(h.Pair))
+	if len(h.VM) == 0 || len(h.VM) > 255 {
+		return fmt.Errorf("VM name of %d bytes: 1 to 255 are allowed", len(h.VM))
 	}
 	b := append([]byte(helloMagic), wireVersion)
 	b = binary.BigEndian.AppendUint64(b, h.Session)
-	b = append(b, byte(len(h.Pair)))
-	b = append(b, h.Pair...)
+	b = append(b, byte(len(h.VM)))
+	b = append(b, h.VM...)
 	_, err := w.Write(b)
 	return err
 }
@@ -314,7 +314,7 @@ func readHello(r io.Reader) (Hello, error) {
 	if _, err := io.ReadFull(r, name); err != nil {
 		return Hello{}, fmt.Errorf("read hello: %w", err)
 	}
-	h.Pair = string(name)
+	h.VM = string(name)
 	return h, nil
 }
 

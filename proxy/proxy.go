@@ -33,7 +33,7 @@ type Path interface {
 
 // Options configures a Proxy.
 type Options struct {
-	Pair   string           // name of the VM, for logs
+	VM     string           // name of the VM, for logs
 	Tap    string           // the VM's tap device
 	Uplink string           // the device towards the bridge
 	MAC    net.HardwareAddr // address of the VM's network card

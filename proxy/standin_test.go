@@ -121,7 +121,7 @@ func (p *pair) open(i int) {
 	px, err := Open(Options{
 		// Where both sides share a bridge, the secondary keeps all that the primary gets, as behind a
 		// hub. So each takeover of these tests also shows that old segments are left out.
-		Pair: "test", Tap: "tap" + side, Uplink: "up" + side, MAC: p.mac, Path: p.path[i],
+		VM: "test", Tap: "tap" + side, Uplink: "up" + side, MAC: p.mac, Path: p.path[i],
 		// Long enough for a busy machine: what is held longer is held for ever.
 		HoldMin: 5 * time.Second, HoldMax: 5 * time.Second,
 		In:           p.host.Do,
@@ -183,14 +183,14 @@ func (p *pair) links() (a, b *Link) {
 	ch := make(chan result, 1)
 	go func() {
 		l, err := Handshake(p.ctx(), cb, conf, true, Hello{}, func(h Hello) error {
-			if h.Pair != "test" || h.Session != 7 {
+			if h.VM != "test" || h.Session != 7 {
 				return fmt.Errorf("unexpected hello %+v", h)
 			}
 			return nil
 		})
 		ch <- result{l, err}
 	}()
-	a, err := Handshake(p.ctx(), ca, conf, false, Hello{Pair: "test", Session: 7}, nil)
+	a, err := Handshake(p.ctx(), ca, conf, false, Hello{VM: "test", Session: 7}, nil)
 	p.must(err)
 	r := <-ch
 	p.must(r.err)

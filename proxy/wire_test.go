@@ -127,12 +127,12 @@ func FuzzDescriptor(f *testing.F) {
 // it says.
 func FuzzHello(f *testing.F) {
 	var b bytes.Buffer
-	must.OK(f, writeHello(&b, Hello{Pair: "web1", Session: 7}))
+	must.OK(f, writeHello(&b, Hello{VM: "web1", Session: 7}))
 	f.Add(b.Bytes())
 	f.Add([]byte{1, 2, 'n', 'o'})
 	f.Fuzz(func(t *testing.T, in []byte) {
 		r := bytes.NewReader(in)
-		if h, err := readHello(r); err == nil && h.Pair != "" {
+		if h, err := readHello(r); err == nil && h.VM != "" {
 			var out bytes.Buffer
 			if err := writeHello(&out, h); err != nil || !bytes.Equal(out.Bytes(), in[:len(in)-r.Len()]) {
 				t.Fatalf("%+v is written as %x, %v", h, out.Bytes(), err)

@@ -134,7 +134,7 @@ func (n *Host) Open(s Settings, _ *None) (err error) {
 		return err
 	}
 	n.px, err = proxy.Open(proxy.Options{
-		Pair: "bench", Tap: tap, Uplink: up, MAC: mac, Path: n.path, HoldMin: hold, HoldMax: hold, Log: zerolog.Nop(), Events: n.event,
+		VM: "bench", Tap: tap, Uplink: up, MAC: mac, Path: n.path, HoldMin: hold, HoldMax: hold, Log: zerolog.Nop(), Events: n.event,
 	})
 	return err
 }

@@ -16,5 +16,5 @@ func shake(ctx context.Context, raw net.Conn, conf *tls.Config, server bool) (*p
 	if server {
 		return proxy.Handshake(ctx, raw, conf, true, proxy.Hello{}, func(proxy.Hello) error { return nil })
 	}
-	return proxy.Handshake(ctx, raw, conf, false, proxy.Hello{Pair: "bench", Session: 1}, nil)
+	return proxy.Handshake(ctx, raw, conf, false, proxy.Hello{VM: "bench", Session: 1}, nil)
 }

@@ -149,7 +149,7 @@ func statusOf(t *testing.T, dir string) map[string]state {
 }
 
 func record(generation uint64) witness.Record {
-	return witness.Record{Pair: "guest1", Generation: generation, Primary: "a", Secondary: "b", Reason: "test"}
+	return witness.Record{VM: "guest1", Generation: generation, Primary: "a", Secondary: "b", Reason: "test"}
 }
 
 // TestTwoGroups: hosts with an authority of their own keep their records at one witness, and cannot

@@ -47,7 +47,7 @@ const (
 // Header says what a recording is of.
 type Header struct {
 	Host       string      `json:"node"`
-	Pair       string      `json:"pair"`
+	VM         string      `json:"pair"`
 	Started    time.Time   `json:"started"`
 	Mono       int64       `json:"mono"` // the engine's clock at the beginning, ns
 	Key        []byte      `json:"key"`  // of the digests

@@ -228,7 +228,7 @@ func recordPair(t testing.TB, seed uint64, before, steps int, rules []compare.To
 		p.step()
 	}
 	cfg := compare.Config{Key: [16]byte{9, 8, 7}, Hold: 20 * time.Millisecond, Tolerances: rules}
-	w := NewWriter(Header{Host: "a", Pair: "guest1"}, cfg, p.e.Snapshot(nil), p.now, p.real)
+	w := NewWriter(Header{Host: "a", VM: "guest1"}, cfg, p.e.Snapshot(nil), p.now, p.real)
 	p.e.SetObserver(w)
 	p.divergences, p.releases = 0, 0
 	var out bytes.Buffer
@@ -322,8 +322,8 @@ func TestVerdictsOfStoredRecording(t *testing.T) {
 			t.Errorf("got %s, %v\nwant %s", got, err, want)
 		}
 	}
-	if h := res.Header; h.Host != "a" || h.Pair != "guest" || res.Events != 475 {
-		t.Errorf("%d events of VM %q on host %q", res.Events, h.Pair, h.Host)
+	if h := res.Header; h.Host != "a" || h.VM != "guest" || res.Events != 475 {
+		t.Errorf("%d events of VM %q on host %q", res.Events, h.VM, h.Host)
 	}
 }
 

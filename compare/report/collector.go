@@ -14,10 +14,10 @@ import (
 
 // Options of a Collector.
 type Options struct {
-	Dir        string // of the Store
-	Host, Pair string
-	Payload    Payload // default full
-	Limits     Limits
+	Dir      string // of the Store
+	Host, VM string
+	Payload  Payload // default full
+	Limits   Limits
 	// Rate bounds the reports written, per second, with bursts of ten times as many; default 20.
 	// What is above is counted, not written.
 	Rate float64
@@ -399,7 +399,7 @@ func (c *Collector) write(id uint32) {
 	w := c.pending[id]
 	delete(c.pending, id)
 	r := fromDivergence(&w.v, w.request, cmp.Or(c.opt.Context, MaxContext))
-	r.Time, r.Node, r.Pair, r.Generation, r.Checkpoint = w.found.UTC(), c.opt.Host, c.opt.Pair, w.generation, w.healed
+	r.Time, r.Node, r.Pair, r.Generation, r.Checkpoint = w.found.UTC(), c.opt.Host, c.opt.VM, w.generation, w.healed
 	r.Card = w.card
 	var inForce []compare.Tolerance
 	if c.opt.Tolerances != nil {

@@ -19,7 +19,7 @@ func collector(t *testing.T, opt Options) *Collector {
 	if opt.Dir == "" {
 		opt.Dir = filepath.Join(t.TempDir(), "r")
 	}
-	opt.Host, opt.Pair = "a", "guest1"
+	opt.Host, opt.VM = "a", "guest1"
 	c, err := NewCollector(opt)
 	must.OK(t, err)
 	return c
@@ -246,7 +246,7 @@ func TestDirectoryThatIsRepaired(t *testing.T) {
 	if err := os.WriteFile(state, nil, 0o600); err != nil { // root may write anywhere but below a file
 		t.Fatal(err)
 	}
-	c, err := NewCollector(Options{Dir: filepath.Join(state, "reports"), Host: "a", Pair: "guest1"})
+	c, err := NewCollector(Options{Dir: filepath.Join(state, "reports"), Host: "a", VM: "guest1"})
 	if err == nil || c == nil {
 		t.Fatalf("collector %v, %v", c, err)
 	}

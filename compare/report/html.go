@@ -29,10 +29,10 @@ func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p.b.WriteString("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n")
 	p.b.WriteString(`<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'">` + "\n")
 	p.b.WriteString(`<meta name="viewport" content="width=device-width, initial-scale=1"><meta name="referrer" content="no-referrer">` + "\n")
-	p.f("<title>colod: divergences of %s</title>\n<link rel=\"icon\" href=\"data:,\">\n<style>", s.Pair)
+	p.f("<title>colod: divergences of %s</title>\n<link rel=\"icon\" href=\"data:,\">\n<style>", s.VM)
 	p.b.WriteString(styleSheet)
 	p.b.WriteString("</style></head><body>\n")
-	p.f("<h1>Divergences of VM %s</h1>\n<div class=\"verdict\"><p><b>%s</b></p>\n", s.Pair, s.Verdict)
+	p.f("<h1>Divergences of VM %s</h1>\n<div class=\"verdict\"><p><b>%s</b></p>\n", s.VM, s.Verdict)
 	for _, gap := range s.Gaps {
 		p.f("<p class=\"warn\">%s</p>\n", gap)
 	}

@@ -224,7 +224,7 @@ func (s *Summary) explainSavings() string {
 	}
 	return "A tolerance lets a difference pass. A response is listed under its first difference, but counts for each command that hides all of them. " +
 		fmt.Sprintf("All commands together would have saved %s%d of the divergences. ", describeLimit(s.overstated), s.countSaved()) + s.explainLimits() +
-		"The commands work at once, and colod set " + quoteWord(cmp.Or(s.Pair, "VM")) + " tolerances= removes all tolerances."
+		"The commands work at once, and colod set " + quoteWord(cmp.Or(s.VM, "VM")) + " tolerances= removes all tolerances."
 }
 
 // step is one thing that an administrator can do. Without a command it is work in the VM.

@@ -14,7 +14,7 @@ import (
 // Summary says what divergences cost a VM.
 type Summary struct {
 	Version int       `json:"version"`
-	Pair    string    `json:"pair,omitempty"`
+	VM      string    `json:"pair,omitempty"`
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
 	Hours   float64   `json:"hours"`
@@ -126,7 +126,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 			end = r.Time
 		}
 		s.Reports++
-		s.Pair = r.Pair
+		s.VM = r.Pair
 		if s.From.IsZero() {
 			s.From = r.Time
 		}
@@ -184,7 +184,7 @@ func Summarize(all iter.Seq[*Report], from, to time.Time) *Summary {
 	s.Hours = max((end.Sub(s.From) + back.By).Hours(), s.Total.lostMS()/3600e3)
 	s.Total.rate(s.Hours)
 	promised := drifting.indexPromises()
-	s.Suggestions = suggestions.list(s.Pair, s.Hours, promised)
+	s.Suggestions = suggestions.list(s.VM, s.Hours, promised)
 	for i := range s.Suggestions {
 		g := &s.Suggestions[i]
 		g.inService = byService[g.cause.service]

@@ -252,7 +252,7 @@ func WriteSummary(w io.Writer, s *Summary) error {
 		return err
 	}
 	s = s.rankForPeople()
-	fmt.Fprintf(w, "VM %s, %s to %s (%s): %d divergences, %s of pauses, %s of waiting\n", Clean(s.Pair, 64), s.From.UTC().Format(stamp),
+	fmt.Fprintf(w, "VM %s, %s to %s (%s): %d divergences, %s of pauses, %s of waiting\n", Clean(s.VM, 64), s.From.UTC().Format(stamp),
 		s.To.UTC().Format(stamp), s.span(), s.Total.Count, length(s.Total.StopMS), length(s.Total.WaitMS))
 	if held := s.Total.CostMS - s.Total.StopMS; held > 0 {
 		fmt.Fprintf(w, "their checkpoints held output for another %s while the VM ran\n", length(held))

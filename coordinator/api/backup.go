@@ -86,10 +86,10 @@ const NBDProtocol = "nbd"
 
 // Backup takes a snapshot of a VM's disks and calls fn with it. If the snapshot ends early, the
 // context of fn is canceled with the reason as its cause. The snapshot ends when fn returns.
-func (c *Client) Backup(ctx context.Context, pair string, req BackupRequest, fn func(context.Context, *BackupSnapshot) error) error {
+func (c *Client) Backup(ctx context.Context, vm string, req BackupRequest, fn func(context.Context, *BackupSnapshot) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	resp, err := c.Open(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/backup", req)
+	resp, err := c.Open(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/backup", req)
 	if err != nil {
 		return err
 	}

@@ -32,16 +32,16 @@ func (q EventQuery) values() url.Values {
 }
 
 // Series returns a VM's recent measurements: the points whose ID is above after.
-func (c *Client) Series(ctx context.Context, pair string, after uint64) (*SeriesAnswer, error) {
+func (c *Client) Series(ctx context.Context, vm string, after uint64) (*SeriesAnswer, error) {
 	a := new(SeriesAnswer)
-	return a, c.do(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(pair)+"/series?after="+strconv.FormatUint(after, 10), nil, a)
+	return a, c.do(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(vm)+"/series?after="+strconv.FormatUint(after, 10), nil, a)
 }
 
 // Checkpoints calls fn for each of a VM's checkpoints, oldest first. An empty since selects those
 // in memory (the last 1024). Otherwise since selects among the stored checkpoints, and is a
 // duration, a time, or "all".
-func (c *Client) Checkpoints(ctx context.Context, pair, since string, fn func(CheckpointRecord) error) error {
-	path := "/v1/pairs/" + url.PathEscape(pair) + "/checkpoints"
+func (c *Client) Checkpoints(ctx context.Context, vm, since string, fn func(CheckpointRecord) error) error {
+	path := "/v1/pairs/" + url.PathEscape(vm) + "/checkpoints"
 	if since != "" {
 		path += "?since=" + url.QueryEscape(since)
 	}
@@ -50,13 +50,13 @@ func (c *Client) Checkpoints(ctx context.Context, pair, since string, fn func(Ch
 
 // Adopt asks colod to manage a running QEMU, or only to check whether that QEMU fits the VM's
 // configuration.
-func (c *Client) Adopt(ctx context.Context, pair string, req AdoptRequest) (*AdoptAnswer, error) {
+func (c *Client) Adopt(ctx context.Context, vm string, req AdoptRequest) (*AdoptAnswer, error) {
 	a := new(AdoptAnswer)
-	return a, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/adopt", req, a)
+	return a, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/adopt", req, a)
 }
 
 // Release asks colod to stop managing a VM, and to leave its QEMU running.
-func (c *Client) Release(ctx context.Context, pair string, req ReleaseRequest) (*PairStatus, error) {
+func (c *Client) Release(ctx context.Context, vm string, req ReleaseRequest) (*PairStatus, error) {
 	st := new(PairStatus)
-	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/release", req, st)
+	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/release", req, st)
 }

@@ -77,7 +77,7 @@ func (c *Console) Place() ConsolePlace { return c.place }
 // recent bytes of earlier output. If after is not zero, the output continues at that position
 // instead: after a takeover, with what was printed since. The error is [ErrNotNow] if there is no
 // primary at present.
-func (c *Client) Console(ctx context.Context, pair string, recent int, after ConsolePlace) (*Console, error) {
+func (c *Client) Console(ctx context.Context, vm string, recent int, after ConsolePlace) (*Console, error) {
 	q := url.Values{}
 	if recent > 0 {
 		q.Set("recent", strconv.Itoa(recent))
@@ -85,7 +85,7 @@ func (c *Client) Console(ctx context.Context, pair string, recent int, after Con
 	if after.Node != "" {
 		q.Set("after", after.String())
 	}
-	conn, h, err := c.upgrade(ctx, "/v1/pairs/"+url.PathEscape(pair)+"/console?"+q.Encode(), ConsoleProtocol)
+	conn, h, err := c.upgrade(ctx, "/v1/pairs/"+url.PathEscape(vm)+"/console?"+q.Encode(), ConsoleProtocol)
 	if err != nil {
 		return nil, err
 	}
@@ -106,14 +106,14 @@ const ScreenProtocol = "colod-screen"
 
 // Screen connects to a VM's screen and keyboard, wherever its primary runs. The error is
 // [ErrNotNow] if there is no primary at present.
-func (c *Client) Screen(ctx context.Context, pair string) (io.ReadWriteCloser, error) {
-	conn, _, err := c.upgrade(ctx, "/v1/pairs/"+url.PathEscape(pair)+"/screen", ScreenProtocol)
+func (c *Client) Screen(ctx context.Context, vm string) (io.ReadWriteCloser, error) {
+	conn, _, err := c.upgrade(ctx, "/v1/pairs/"+url.PathEscape(vm)+"/screen", ScreenProtocol)
 	return conn, err
 }
 
 // ConsoleLog writes the stored output of the VM's console to w.
-func (c *Client) ConsoleLog(ctx context.Context, pair string, w io.Writer) error {
-	resp, err := c.Open(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(pair)+"/console", nil)
+func (c *Client) ConsoleLog(ctx context.Context, vm string, w io.Writer) error {
+	resp, err := c.Open(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(vm)+"/console", nil)
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,8 @@ type Crash struct {
 
 // CrashFile writes to w a file that the host keeps of a VM's crash. name is console.log or
 // screen.png.
-func (c *Client) CrashFile(ctx context.Context, pair, id, name string, w io.Writer) error {
-	resp, err := c.Open(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(pair)+"/crashes/"+url.PathEscape(id)+"/"+name, nil)
+func (c *Client) CrashFile(ctx context.Context, vm, id, name string, w io.Writer) error {
+	resp, err := c.Open(ctx, http.MethodGet, "/v1/pairs/"+url.PathEscape(vm)+"/crashes/"+url.PathEscape(id)+"/"+name, nil)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ type DiskResized struct {
 
 // ResizeDisks gives the disks of a running, unprotected VM their configured sizes, and returns the
 // disks that grew.
-func (c *Client) ResizeDisks(ctx context.Context, pair string) ([]DiskResized, error) {
+func (c *Client) ResizeDisks(ctx context.Context, vm string) ([]DiskResized, error) {
 	var all []DiskResized
-	return all, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/resize", nil, &all)
+	return all, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/disks/resize", nil, &all)
 }

@@ -49,21 +49,21 @@ type VerifyAnswer struct {
 
 // VerifyDisks compares the disks of a protected VM on both hosts. progress is called from time to
 // time. The comparison is canceled when ctx ends.
-func (c *Client) VerifyDisks(ctx context.Context, pair string, req VerifyRequest, progress func(DiskCopy)) (*DisksVerified, error) {
+func (c *Client) VerifyDisks(ctx context.Context, vm string, req VerifyRequest, progress func(DiskCopy)) (*DisksVerified, error) {
 	parts := func(a VerifyAnswer) (*DiskCopy, *DisksVerified, string) { return a.Progress, a.Result, a.Error }
-	return long(ctx, c, "/v1/pairs/"+url.PathEscape(pair)+"/disks/verify", req, errVerifyCut, parts, progress)
+	return long(ctx, c, "/v1/pairs/"+url.PathEscape(vm)+"/disks/verify", req, errVerifyCut, parts, progress)
 }
 
 var errVerifyCut = errors.New("colod has ended the comparison of the disks: the host that ran the VM has failed, or the VM has moved; start it again when the VM is protected")
 
 // RepairDisks copies the disks of a VM to the secondary's host again, and returns when the VM is
 // protected. It overwrites no image that cannot be kept.
-func (c *Client) RepairDisks(ctx context.Context, pair string) error {
-	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/repair", nil, nil)
+func (c *Client) RepairDisks(ctx context.Context, vm string) error {
+	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/disks/repair", nil, nil)
 }
 
 // ForceRepairDisks is [Client.RepairDisks] with the permission to overwrite the images that the
 // secondary's host has refused to overwrite because it cannot keep them.
-func (c *Client) ForceRepairDisks(ctx context.Context, pair string) error {
-	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/disks/repair?overwrite=true", nil, nil)
+func (c *Client) ForceRepairDisks(ctx context.Context, vm string) error {
+	return c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/disks/repair?overwrite=true", nil, nil)
 }

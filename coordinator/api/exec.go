@@ -52,8 +52,8 @@ func (e *UnknownResultError) Unwrap() error { return e.Cause }
 
 // Exec runs a command in a VM, and waits for its end. The command continues if ctx ends. After any
 // error but an [UnknownResultError], it was not started.
-func (c *Client) Exec(ctx context.Context, pair string, req ExecRequest) (*ExecResult, error) {
-	resp, err := c.Open(ctx, http.MethodPost, pairPath(pair)+"/exec", req)
+func (c *Client) Exec(ctx context.Context, vm string, req ExecRequest) (*ExecResult, error) {
+	resp, err := c.Open(ctx, http.MethodPost, vmPath(vm)+"/exec", req)
 	if err != nil {
 		// The request may have arrived although its answer has not.
 		if errors.Is(err, ErrLostContact) {

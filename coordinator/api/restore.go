@@ -51,37 +51,37 @@ type BackupOutcome struct {
 	Node  string `json:"node,omitempty"`  // host on which the backup was made; colod fills this in
 }
 
-func pairPath(pair string) string { return "/v1/pairs/" + url.PathEscape(pair) }
+func vmPath(vm string) string { return "/v1/pairs/" + url.PathEscape(vm) }
 
 // BackupMachine asks for the description and the UEFI variables that belong to a snapshot.
 func (c *Client) BackupMachine(ctx context.Context, s *BackupSnapshot) (*BackupMachine, error) {
 	m := new(BackupMachine)
-	return m, c.do(ctx, http.MethodPost, pairPath(s.Pair)+"/backup/"+url.PathEscape(s.ID)+"/machine", nil, m)
+	return m, c.do(ctx, http.MethodPost, vmPath(s.Pair)+"/backup/"+url.PathEscape(s.ID)+"/machine", nil, m)
 }
 
 // ReportBackup reports to this host how a regular backup has ended. A failure causes a message to
 // people.
-func (c *Client) ReportBackup(ctx context.Context, pair string, o BackupOutcome) error {
-	return c.do(ctx, http.MethodPost, pairPath(pair)+"/backup/outcome", o, nil)
+func (c *Client) ReportBackup(ctx context.Context, vm string, o BackupOutcome) error {
+	return c.do(ctx, http.MethodPost, vmPath(vm)+"/backup/outcome", o, nil)
 }
 
 // CheckRestore fails if the VM cannot be restored now from the backup that req describes. It
 // changes nothing. The result is the VM's present description. A request without disks asks only
 // for that description.
-func (c *Client) CheckRestore(ctx context.Context, pair string, req RestoreRequest) (*BackupMachine, error) {
+func (c *Client) CheckRestore(ctx context.Context, vm string, req RestoreRequest) (*BackupMachine, error) {
 	m := new(BackupMachine)
 	req.Variables = nil
-	return m, c.do(ctx, http.MethodPost, pairPath(pair)+"/restore/check", req, m)
+	return m, c.do(ctx, http.MethodPost, vmPath(vm)+"/restore/check", req, m)
 }
 
 // Restore gives a VM the disks of a backup. send writes their content, one disk after the other, in
 // the format of package sparse. If send fails, nothing changes. The result is the snapshot of the
 // disks that were replaced.
-func (c *Client) Restore(ctx context.Context, pair string, req RestoreRequest, send func(io.Writer) error,
+func (c *Client) Restore(ctx context.Context, vm string, req RestoreRequest, send func(io.Writer) error,
 	progress func(SnapshotProgress),
 ) (*Snapshot, error) {
 	body, w := io.Pipe()
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod"+pairPath(pair)+"/restore", body)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod"+vmPath(vm)+"/restore", body)
 	if err != nil {
 		return nil, err
 	}

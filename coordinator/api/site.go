@@ -161,7 +161,7 @@ func (c *Client) ChangeSite(ctx context.Context, change SiteChange) (*SiteAnswer
 }
 
 // Restart shuts a VM down and starts it again on the same host, with its pending settings.
-func (c *Client) Restart(ctx context.Context, pair string) (*PairStatus, error) {
+func (c *Client) Restart(ctx context.Context, vm string) (*PairStatus, error) {
 	st := new(PairStatus)
-	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(pair)+"/restart", struct{}{}, st)
+	return st, c.do(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(vm)+"/restart", struct{}{}, st)
 }

@@ -78,37 +78,37 @@ type SnapshotAnswer struct {
 	Error  string    `json:"error,omitempty"`
 }
 
-func snapshotsPath(pair string) string { return "/v1/pairs/" + url.PathEscape(pair) + "/snapshots" }
+func snapshotsPath(vm string) string { return "/v1/pairs/" + url.PathEscape(vm) + "/snapshots" }
 
-func snapshotPath(pair, name string) string { return snapshotsPath(pair) + "/" + url.PathEscape(name) }
+func snapshotPath(vm, name string) string { return snapshotsPath(vm) + "/" + url.PathEscape(name) }
 
 // Snapshots lists the snapshots of a VM, the oldest first.
-func (c *Client) Snapshots(ctx context.Context, pair string) (all []Snapshot, err error) {
-	err = c.do(ctx, http.MethodGet, snapshotsPath(pair), nil, &all)
+func (c *Client) Snapshots(ctx context.Context, vm string) (all []Snapshot, err error) {
+	err = c.do(ctx, http.MethodGet, snapshotsPath(vm), nil, &all)
 	return all, err
 }
 
 // TakeSnapshot returns when the snapshot is complete. progress is called from time to time. If ctx
 // ends before, the snapshot is canceled and nothing of it is left.
-func (c *Client) TakeSnapshot(ctx context.Context, pair string, req SnapshotRequest, progress func(SnapshotProgress)) (*Snapshot, error) {
-	return c.longSnapshot(ctx, snapshotsPath(pair), req, progress)
+func (c *Client) TakeSnapshot(ctx context.Context, vm string, req SnapshotRequest, progress func(SnapshotProgress)) (*Snapshot, error) {
+	return c.longSnapshot(ctx, snapshotsPath(vm), req, progress)
 }
 
 // DeleteSnapshot removes a snapshot from all hosts.
-func (c *Client) DeleteSnapshot(ctx context.Context, pair, name string) error {
-	return c.do(ctx, http.MethodDelete, snapshotPath(pair, name), nil, nil)
+func (c *Client) DeleteSnapshot(ctx context.Context, vm, name string) error {
+	return c.do(ctx, http.MethodDelete, snapshotPath(vm, name), nil, nil)
 }
 
 // Rollback gives a VM the disks of a snapshot. It returns when the VM runs with them, and is
 // protected again if it was protected before. The result is the snapshot of the disks that were
 // replaced.
-func (c *Client) Rollback(ctx context.Context, pair, name string, req RollbackRequest, progress func(SnapshotProgress)) (*Snapshot, error) {
-	return c.longSnapshot(ctx, snapshotPath(pair, name)+"/rollback", req, progress)
+func (c *Client) Rollback(ctx context.Context, vm, name string, req RollbackRequest, progress func(SnapshotProgress)) (*Snapshot, error) {
+	return c.longSnapshot(ctx, snapshotPath(vm, name)+"/rollback", req, progress)
 }
 
 // ReadSnapshot writes the image of a disk of a snapshot into f, which is empty.
-func (c *Client) ReadSnapshot(ctx context.Context, pair, name string, d SnapshotDisk, f *os.File) error {
-	resp, err := c.Open(ctx, http.MethodPost, fmt.Sprintf("%s/disks/%d", snapshotPath(pair, name), d.Disk), nil)
+func (c *Client) ReadSnapshot(ctx context.Context, vm, name string, d SnapshotDisk, f *os.File) error {
+	resp, err := c.Open(ctx, http.MethodPost, fmt.Sprintf("%s/disks/%d", snapshotPath(vm, name), d.Disk), nil)
 	if err != nil {
 		return err
 	}

@@ -37,8 +37,8 @@ func (s Socket) FetchStatus(ctx context.Context) (*api.NodeStatus, error) {
 	return st, nil
 }
 
-// FetchPairStatus returns the status of the host with only the named VM, which the host must have.
-func (s Socket) FetchPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
+// FetchVMStatus returns the status of the host with only the named VM, which the host must have.
+func (s Socket) FetchVMStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
 	st, err := s.FetchStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -56,15 +56,15 @@ type UnknownVMError struct {
 	isCertain bool // all hosts of the site have answered
 }
 
-// IsDeleted reports whether an error of FindPairStatus proves that the site does not have the VM.
+// IsDeleted reports whether an error of FindVMStatus proves that the site does not have the VM.
 func IsDeleted(err error) bool {
 	var unknown UnknownVMError
 	return errors.As(err, &unknown) && unknown.isCertain
 }
 
-// FindPairStatus is FetchPairStatus for any VM of the site. If this host does not have the VM, the
+// FindVMStatus is FetchVMStatus for any VM of the site. If this host does not have the VM, the
 // VM's status comes from another host, which its field Node names.
-func (s Socket) FindPairStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
+func (s Socket) FindVMStatus(ctx context.Context, name string) (*api.NodeStatus, error) {
 	st, err := s.FetchStatus(ctx)
 	if err != nil {
 		return nil, err

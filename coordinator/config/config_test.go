@@ -387,9 +387,9 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzPair: any description that is stored in etcd yields either problems, or a VM that can be
+// FuzzVM: any description that is stored in etcd yields either problems, or a VM that can be
 // encoded again.
-func FuzzPair(f *testing.F) {
+func FuzzVM(f *testing.F) {
 	c, err := Parse("x.yaml", []byte(good))
 	must.OK(f, err)
 	b, err := EncodePair(&c.Pairs[0])
@@ -412,9 +412,9 @@ func FuzzPair(f *testing.F) {
 	})
 }
 
-// TestEncodePair: what another host reads is the same VM, with its own
+// TestEncodeVM: what another host reads is the same VM, with its own
 // devices; what is not a VM is refused.
-func TestEncodePair(t *testing.T) {
+func TestEncodeVM(t *testing.T) {
 	c, err := Parse("x.yaml", []byte(good))
 	must.OK(t, err)
 	p := &c.Pairs[0]

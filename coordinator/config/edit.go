@@ -36,7 +36,7 @@ func AddPair(path string, text []byte, entry string) ([]byte, error) {
 	}
 	l.lines[l.head] = l.title
 	text, err = l.changed(path, slices.Insert(l.lines, l.end, lines...), func(was []Pair, is []Pair) bool {
-		return len(is) == len(was)+1 && samePairs(is[:len(was)], was)
+		return len(is) == len(was)+1 && sameVMs(is[:len(was)], was)
 	})
 	// The entry is checked by itself only now, because it may use anchors of the file.
 	if err != nil {
@@ -121,7 +121,7 @@ func RemovePair(path string, text []byte, name string) ([]byte, error) {
 		l.lines[l.head] = strings.Replace(l.title, "pairs:", "pairs: []", 1)
 	}
 	return l.changed(path, slices.Delete(l.lines, l.items[i], end), func(was []Pair, is []Pair) bool {
-		return samePairs(is, slices.Delete(slices.Clone(was), i, i+1))
+		return sameVMs(is, slices.Delete(slices.Clone(was), i, i+1))
 	})
 }
 
@@ -210,15 +210,15 @@ func (l *list) changed(path string, lines []string, right func(was, is []Pair) b
 	if d := decode(path, text, is); d.broken {
 		return nil, errByHand
 	}
-	was, pairs := *l.was, is.Pairs
+	was, vms := *l.was, is.Pairs
 	was.Pairs, is.Pairs = nil, nil
-	if !right(l.was.Pairs, pairs) || !reflect.DeepEqual(&was, is) {
+	if !right(l.was.Pairs, vms) || !reflect.DeepEqual(&was, is) {
 		return nil, errByHand
 	}
 	return text, nil
 }
 
-func samePairs(a, b []Pair) bool {
+func sameVMs(a, b []Pair) bool {
 	return slices.EqualFunc(a, b, func(a, b Pair) bool { return reflect.DeepEqual(a, b) })
 }
 

@@ -17,9 +17,9 @@ const added = `  - name: web1
       memory: 1024M
 `
 
-// TestAddPair: a VM is added to a file and removed again, and everything else that the user wrote
+// TestAddVM: a VM is added to a file and removed again, and everything else that the user wrote
 // there stays as it is.
-func TestAddPair(t *testing.T) {
+func TestAddVM(t *testing.T) {
 	const one = "name: guest1, nodes: [{name: a, address: \"198.51.100.1:7420\"}], network: {bridge: br0, tap: vm0}, vm: {memory: 256M}"
 	shifted := strings.ReplaceAll("\n"+added, "\n  ", "\n")[1:]
 	for name, c := range map[string]struct{ before, want string }{

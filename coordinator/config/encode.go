@@ -116,7 +116,7 @@ func plain(v reflect.Value) any {
 // and tap replace the network devices of the other host, but a VM on the bridge colod-test stays on
 // that bridge.
 func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
-	return decodePair(name, data, func(p *Pair) error {
+	return decodeVM(name, data, func(p *Pair) error {
 		if n := len(p.Networks); n > 1 {
 			return fmt.Errorf("%s: the VM has %d network cards, and a host that the VM does not list offers one bridge; add the host to the key nodes of the VM", name, n)
 		}
@@ -131,12 +131,12 @@ func DecodePair(name string, data []byte, bridge, tap string) (*Pair, error) {
 // CheckPair reads one VM's entry of the list pairs, and checks it as strictly as a file. Problems
 // show name in place of a file name.
 func CheckPair(name string, data []byte) (*Pair, error) {
-	return decodePair(name, data, func(*Pair) error { return nil })
+	return decodeVM(name, data, func(*Pair) error { return nil })
 }
 
-// decodePair decodes and checks one VM's entry. Between the two steps it calls place, which may
+// decodeVM decodes and checks one VM's entry. Between the two steps it calls place, which may
 // adapt the entry to this host.
-func decodePair(name string, data []byte, place func(*Pair) error) (*Pair, error) {
+func decodeVM(name string, data []byte, place func(*Pair) error) (*Pair, error) {
 	p := &Pair{}
 	d := decode(name, data, p)
 	if !d.broken {
@@ -145,7 +145,7 @@ func decodePair(name string, data []byte, place func(*Pair) error) (*Pair, error
 		}
 		c := &Config{Pairs: []Pair{*p}}
 		ck := checker{wrapAsFirstEntry(d)}
-		ck.pairs(c)
+		ck.vms(c)
 		d.problems = ck.d.problems
 	}
 	if len(d.problems) > 0 {

@@ -208,7 +208,7 @@ func (p *Pair) FindProblems() []string {
 	d := decode("", text, read)
 	if !d.broken {
 		d = wrapAsFirstEntry(d)
-		checker{d}.pairs(&Config{Pairs: []Pair{*read}})
+		checker{d}.vms(&Config{Pairs: []Pair{*read}})
 	}
 	return formatProblems(d, func(key string) string { return strings.TrimPrefix(key, "pairs[0].") })
 }

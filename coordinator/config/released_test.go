@@ -18,10 +18,10 @@ func TestReleasedKeys(t *testing.T) {
 	released.Keep(t, released.Lines(doc))
 }
 
-// TestReleasedHostsReadPairs: a spare host of a release refuses a VM with a key that it does not
+// TestReleasedHostsReadVMs: a spare host of a release refuses a VM with a key that it does not
 // know. So if that release could read the configuration file, the spare is sent only keys that it
 // knows.
-func TestReleasedHostsReadPairs(t *testing.T) {
+func TestReleasedHostsReadVMs(t *testing.T) {
 	known, err := os.ReadFile("testdata/released.txt")
 	must.OK(t, err)
 	c, err := Parse("x.yaml", []byte(good+"    disks: [{path: /d/image, size: 8G}]\n    tolerances: [{name: date, protocol: tcp, port: 80, header: Date}]\n"))

@@ -32,7 +32,7 @@ func ReplacePair(path string, text []byte, name, entry string) ([]byte, error) {
 		item[j] = strings.Repeat(" ", l.indent) + item[j]
 	}
 	return l.changed(path, slices.Replace(l.lines, l.items[i], end, item...), func(was, is []Pair) bool {
-		return len(is) == len(was) && is[i].Name == name && samePairs(is[:i], was[:i]) && samePairs(is[i+1:], was[i+1:])
+		return len(is) == len(was) && is[i].Name == name && sameVMs(is[:i], was[:i]) && sameVMs(is[i+1:], was[i+1:])
 	})
 }
 

@@ -102,7 +102,7 @@ func (ck checker) tolerances(all []Tolerance, key string) {
 	for i := range all {
 		t := &all[i]
 		k := fmt.Sprintf("%s[%d]", key, i)
-		if ck.has(k+".name") && (!pairName().MatchString(t.Name) || names[t.Name]) {
+		if ck.has(k+".name") && (!vmName().MatchString(t.Name) || names[t.Name]) {
 			ck.bad(k+".name", fmt.Sprintf("%q is no name for a rule, or is used twice", t.Name), "use letters, digits, dot, dash and underscore, at most 48 of them")
 		}
 		names[t.Name] = true

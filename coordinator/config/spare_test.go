@@ -8,9 +8,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestPairTellsNoSecrets: the description that etcd holds has no fencing command and no value of
+// TestVMTellsNoSecrets: the description that etcd holds has no fencing command and no value of
 // the environment, and a stored one that has a fencing command still opens.
-func TestPairTellsNoSecrets(t *testing.T) {
+func TestVMTellsNoSecrets(t *testing.T) {
 	text := strings.Replace(good, "pairs:", "fencing: {command: [/sbin/fence, -p, hunter2]}\npairs:", 1)
 	c, err := Parse("x.yaml", []byte(text))
 	must.OK(t, err)

@@ -29,13 +29,13 @@ func warned(t *testing.T, text string) string {
 }
 
 // change replaces parts of a text, each of which must be there.
-func change(t *testing.T, text string, pairs ...string) string {
+func change(t *testing.T, text string, vms ...string) string {
 	t.Helper()
-	for i := 0; i < len(pairs); i += 2 {
-		if !strings.Contains(text, pairs[i]) {
-			t.Fatalf("%q does not stand in the configuration", pairs[i])
+	for i := 0; i < len(vms); i += 2 {
+		if !strings.Contains(text, vms[i]) {
+			t.Fatalf("%q does not stand in the configuration", vms[i])
 		}
-		text = strings.ReplaceAll(text, pairs[i], pairs[i+1])
+		text = strings.ReplaceAll(text, vms[i], vms[i+1])
 	}
 	return text
 }

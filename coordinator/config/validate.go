@@ -28,8 +28,8 @@ const (
 )
 
 var (
-	pairName = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
-	ifName   = lazyre.New(`^[A-Za-z0-9_.-]+$`)
+	vmName = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
+	ifName = lazyre.New(`^[A-Za-z0-9_.-]+$`)
 )
 
 // maxVMDir is the greatest length of a VM's directory, run_dir/vm/NAME, with which the paths of its
@@ -109,7 +109,7 @@ func validate(c *Config, d *decoder) {
 	ck.spare(c)
 	ck.accept(c.Accept)
 	ck.fencing(&c.Fencing, "fencing")
-	ck.pairs(c)
+	ck.vms(c)
 	ck.together(c)
 }
 
@@ -248,9 +248,9 @@ func (ck checker) fencing(f *Fencing, key string) {
 
 var placeholder = lazyre.New(`\{[a-z]*\}`)
 
-// pairs checks each VM. Its maps collect what two VMs must not share: names, network devices, MAC
+// vms checks each VM. Its maps collect what two VMs must not share: names, network devices, MAC
 // addresses and images.
-func (ck checker) pairs(c *Config) {
+func (ck checker) vms(c *Config) {
 	names := map[string]int{}
 	devices := map[string]string{}
 	macs := map[string]string{}
@@ -259,7 +259,7 @@ func (ck checker) pairs(c *Config) {
 		p := &c.Pairs[i]
 		key := fmt.Sprintf("pairs[%d]", i)
 		if ck.has(key + ".name") {
-			if !pairName().MatchString(p.Name) {
+			if !vmName().MatchString(p.Name) {
 				ck.bad(key+".name", fmt.Sprintf("%q is not a VM name", p.Name), "use letters, digits, dot, dash and underscore, at most 48 of them")
 			}
 			if first, dup := names[p.Name]; dup {
@@ -267,7 +267,7 @@ func (ck checker) pairs(c *Config) {
 			}
 			names[p.Name] = i
 		}
-		ck.pairHosts(c, p, key)
+		ck.vmHosts(c, p, key)
 		ck.cards(p, key, devices, macs)
 		ck.vm(p, key)
 		ck.disks(p, key+".disks", images)
@@ -304,7 +304,7 @@ func (ck checker) sameHosts(c *Config) {
 	}
 }
 
-func (ck checker) pairHosts(c *Config, p *Pair, key string) {
+func (ck checker) vmHosts(c *Config, p *Pair, key string) {
 	nk := key + ".nodes"
 	if !ck.has(nk) {
 		return

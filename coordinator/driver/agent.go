@@ -5,7 +5,7 @@ import "colod/qmp/agent"
 // explainPause returns why the VM, and so its guest agent, does not run, or "" if it runs. The
 // pause of a checkpoint does not count.
 func (d *Driver) explainPause() string {
-	switch v, _ := d.views.pair.ask(); {
+	switch v, _ := d.views.vm.ask(); {
 	case v.halted != "":
 		return v.halted
 	case v.paused:

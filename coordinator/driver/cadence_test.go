@@ -20,7 +20,7 @@ func (s *testSide) covered(diverged bool) time.Duration {
 // releases both.
 func TestCoveredDifferenceOrdersNoCheckpoint(t *testing.T) {
 	p := newTestPair(t)
-	p.PairYAML = "    checkpoint: {idle_interval: 1h}\n"
+	p.EntryYAML = "    checkpoint: {idle_interval: 1h}\n"
 	a, _ := p.protected()
 	a.loop.call(func() {
 		a.requestCover("payload")
@@ -38,7 +38,7 @@ func TestCoveredDifferenceOrdersNoCheckpoint(t *testing.T) {
 // TestIdleCheckpoints: a VM without any traffic still gets checkpoints.
 func TestIdleCheckpoints(t *testing.T) {
 	p := newTestPair(t)
-	p.PairYAML = "    checkpoint: {idle_interval: 100ms}\n"
+	p.EntryYAML = "    checkpoint: {idle_interval: 100ms}\n"
 	a, _ := p.protected()
 	a.await("five checkpoints of the timer", func(s api.PairStatus) bool { return s.Checkpoints.Reasons["timer"] >= 5 })
 }
@@ -47,7 +47,7 @@ func TestIdleCheckpoints(t *testing.T) {
 // taken in the background.
 func TestDirtyLimitShortensTheInterval(t *testing.T) {
 	p := newTestPair(t)
-	p.PairYAML = "    checkpoint: {idle_interval: 1h, dirty_limit: 1M}\n"
+	p.EntryYAML = "    checkpoint: {idle_interval: 1h, dirty_limit: 1M}\n"
 	a, _ := p.protected()
 	interval := time.Duration(0)
 	for n := range 3 { // as the relay and the data path tell of checkpoints of 10 MiB

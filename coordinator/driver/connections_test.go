@@ -40,7 +40,7 @@ func (f silentHost) Dial(ctx context.Context, _ string, _ peer.Class, _ bool) (n
 // answered the greeting of a connection for state or disks. The driver's loop waits for that.
 func TestCutWhileGreeting(t *testing.T) {
 	l := listenLocal(t)
-	streams := session.Streams{Pair: &config.Pair{Name: "g", State: config.State{Encryption: "plain"}}, Network: silentHost{addr: l.Addr().String()}}
+	streams := session.Streams{VMConfig: &config.Pair{Name: "g", State: config.State{Encryption: "plain"}}, Network: silentHost{addr: l.Addr().String()}}
 	for _, class := range []peer.Class{peer.ClassState, peer.ClassDisk} {
 		own, err := session.New("s", "b")
 		if err != nil {
@@ -106,7 +106,7 @@ func TestLeaveNetLink(t *testing.T) {
 			}
 			d := &Driver{
 				cfg: &cfg.Pairs[0], platform: plat,
-				Sessions: Sessions{cards: 1, streams: session.Streams{Pair: &cfg.Pairs[0], Platform: plat, Identity: id, Network: silentHost{addr: between.Addr().String()}}},
+				Sessions: Sessions{cards: 1, streams: session.Streams{VMConfig: &cfg.Pairs[0], Platform: plat, Identity: id, Network: silentHost{addr: between.Addr().String()}}},
 				cards:    path, data: path.Data(), workers: workers{path: newWorker()},
 			}
 			d.stats.Init()

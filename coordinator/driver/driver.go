@@ -137,7 +137,7 @@ type Driver struct {
 	stats       tally.Tally
 	views       views
 	fallbacks   *fallback.Set // attached to the contexts of the driver and of its sessions
-	supervision *supervise.Pair
+	supervision *supervise.VM
 	supervisor  *supervise.Supervisor  // of the host; may be nil
 	waits       waits                  // how long the VM has waited for the other host
 	stall       diskStall              // how long the disk here has completed no write
@@ -170,7 +170,7 @@ const (
 
 // Options are the arguments of New.
 type Options struct {
-	Pair       *config.Pair
+	VMConfig   *config.Pair
 	HostConfig *config.Config
 	Platform   platform.Platform
 	Witness    witness.Witness
@@ -194,7 +194,7 @@ type Options struct {
 
 // New opens the VM's network devices and starts the driver. The pair machine gets its first event.
 func New(o Options) (*Driver, error) {
-	cfg, self, plat := o.Pair, o.HostConfig, o.Platform
+	cfg, self, plat := o.VMConfig, o.HostConfig, o.Platform
 	d := &Driver{
 		cfg: cfg, host: self.Node, dir: platform.VMDir(self.RunDir, cfg.Name), domain: self.Domain,
 		state:    filepath.Join(self.StateDir, "pairs", cfg.Name),
@@ -220,9 +220,9 @@ func New(o Options) (*Driver, error) {
 		d.cancel()
 		return nil, err
 	}
-	d.Reports.open(reportsOptions{HostConfig: self, Pair: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
+	d.Reports.open(reportsOptions{HostConfig: self, VMConfig: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
 	d.loop.machine = pair.New(fillSettings(pair.Config{
-		Pair: cfg.Name, Self: d.host, Peers: cfg.Peers(d.host), First: cfg.First(d.host), Outside: o.Outside,
+		VM: cfg.Name, Self: d.host, Peers: cfg.Peers(d.host), First: cfg.First(d.host), Outside: o.Outside,
 		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))

@@ -110,7 +110,7 @@ func (d *Driver) forget() {
 		if err := statedir.ForgetWorking(d.stateDir, d.cfg.Name); err != nil {
 			d.log.Warn().Err(err).Msg("cannot remove the last working settings of the VM")
 		}
-		d.network.ForgetPair(d.cfg.Name)
+		d.network.ForgetVM(d.cfg.Name)
 	})
 }
 
@@ -118,7 +118,7 @@ func (d *Driver) forget() {
 // and makes the decisions that concern all VMs of the host.
 type Network interface {
 	// Send queues a message; without a connection it is dropped.
-	Send(to, pair, kind string, body any)
+	Send(to, vm, kind string, body any)
 	// Dial connects to a host over the healthiest network path. TLS is up to the caller.
 	Dial(ctx context.Context, to string, class peer.Class, plain bool) (net.Conn, error)
 	// API sends HTTP requests to another host's API.
@@ -136,8 +136,8 @@ type Network interface {
 	FindHostWithoutAgentPort(listed []string) string
 	// Own returns the facts of this host.
 	Own() placement.Facts
-	// ForgetPair removes what is stored of a deleted VM outside this host.
-	ForgetPair(name string)
+	// ForgetVM removes what is stored of a deleted VM outside this host.
+	ForgetVM(name string)
 
 	// IsInDoubt reports whether a host may be dead, although its loss has not been reported yet.
 	IsInDoubt(host string) bool
@@ -166,7 +166,7 @@ type Network interface {
 // Needless reports whether the driver can be removed, because it has no QEMU and the ownership
 // record does not name this host.
 func (d *Driver) Needless() bool {
-	v, silent := d.views.pair.ask()
+	v, silent := d.views.vm.ask()
 	return silent.IsZero() && !d.loop.hasEnded() && v.hasNoPart(d.host) && d.qemu.Load() == nil
 }
 

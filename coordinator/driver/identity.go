@@ -76,7 +76,7 @@ func (d *Driver) openHistory(saved identity.History) *identity.Tracker {
 		id = cmp.Or(saved.FindInstallation(d.host), strconv.FormatUint(rand.Uint64(), 36))
 	}
 	t := identity.New(identity.Options{
-		Pair: d.cfg.Name, Self: identity.Machine{Name: d.host, Installation: id}, Run: rand.Uint64()>>16 | 1,
+		VM: d.cfg.Name, Self: identity.Machine{Name: d.host, Installation: id}, Run: rand.Uint64()>>16 | 1,
 		HasDisks: d.disks.Replicates(), Saved: saved, IDFile: statedir.LocateInstallation(d.stateDir),
 		LacksWrites: func() bool { return d.Sessions.disks().LacksWrites() },
 	})
@@ -209,7 +209,7 @@ func (d *Driver) checkImages() error {
 	if err := d.disks.Released(); err != nil {
 		return err
 	}
-	if v, _ := d.views.pair.ask(); v.loses != "" {
+	if v, _ := d.views.vm.ask(); v.loses != "" {
 		return errors.New(v.loses)
 	}
 	return nil

@@ -65,8 +65,8 @@ type model struct {
 	state string  // the file with the VM's memory; "" if the memory comes from the other host
 }
 
-// pair returns a copy of the VM's configuration that has the model's machine.
-func (m *model) pair(cfg *config.Pair) *config.Pair {
+// withMachine returns a copy of the VM's configuration that has the model's machine.
+func (m *model) withMachine(cfg *config.Pair) *config.Pair {
 	p := machine.WithSize(cfg, m.size)
 	p.VM.Tunnels, p.VM.Traits = !m.asked.NoTunnels, m.asked.Traits
 	if m.asked.Machine != "" {

@@ -36,7 +36,7 @@ import (
 func needs(cfg *config.Pair, domain string, h *qemuHandle, size machine.Size) placement.Needs {
 	vm := &cfg.VM
 	n := placement.Needs{
-		Pair: cfg.Name, Memory: uint64(size.Memory), SMP: size.SMP, Machine: vm.Machine, CPU: vm.CPU,
+		VM: cfg.Name, Memory: uint64(size.Memory), SMP: size.SMP, Machine: vm.Machine, CPU: vm.CPU,
 		Domain: domain, Env: slices.Sorted(maps.Keys(vm.Env)),
 	}
 	if vm.Accel != "auto" {
@@ -139,8 +139,8 @@ func (r *reservation) kept(h *qemuHandle) uint64 {
 
 // Unreserved returns what is left of a host's free memory, in bytes. It subtracts what the
 // secondaries of these VMs will still take, and the buffers for the checkpoints of their primaries.
-func Unreserved(free uint64, pairs []*Driver) uint64 {
-	for _, d := range pairs {
+func Unreserved(free uint64, vms []*Driver) uint64 {
+	for _, d := range vms {
 		free -= min(free, d.reserved.kept(d.qemu.Load()))
 		if s := d.Sessions.shared.Load(); s.findLead() != nil && s.Ctx.Err() == nil {
 			free -= min(free, uint64(s.findLead().Buffer))

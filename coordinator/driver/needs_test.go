@@ -52,7 +52,7 @@ func TestReservationOfReplacement(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg := &config.Pair{Name: "g"}
-	d := &Driver{cfg: cfg, sizes: &machine.Sizes{Pair: cfg}}
+	d := &Driver{cfg: cfg, sizes: &machine.Sizes{VMConfig: cfg}}
 	d.qemu.Store(&qemuHandle{})
 	if !d.offer("a", pair.Prepare{Session: "s", Secret: s.Secret(), Memory: memory, SMP: 1}, nil) {
 		t.Fatal("the request was refused")

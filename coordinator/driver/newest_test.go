@@ -18,7 +18,7 @@ func TestWitnessRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.witness = file
-	old := witness.Record{Pair: "g", Generation: 1, Primary: "b", Secondary: "a"}
+	old := witness.Record{VM: "g", Generation: 1, Primary: "b", Secondary: "a"}
 	if _, err := file.Swap(t.Context(), witness.Record{}, old); err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestWitnessRestored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := file.Swap(t.Context(), old, witness.Record{Pair: "g", Generation: 2, Primary: "a"}); err != nil {
+	if _, err := file.Swap(t.Context(), old, witness.Record{VM: "g", Generation: 2, Primary: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a := p.start("a")

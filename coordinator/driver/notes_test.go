@@ -40,7 +40,7 @@ func (h *notingHost) restart() pair.Start {
 }
 
 func TestSecondaryIsNamedAfterItsNote(t *testing.T) {
-	h, alone := newNotingHost(t), witness.Record{Pair: "g", Generation: 5, Primary: "a"}
+	h, alone := newNotingHost(t), witness.Record{VM: "g", Generation: 5, Primary: "a"}
 	if h.Newest(alone); h.restart().Last != (pair.Newest{Record: alone, Witness: "x"}) {
 		t.Errorf("the next colod knows %+v", h.restart().Last)
 	}

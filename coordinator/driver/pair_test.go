@@ -112,7 +112,7 @@ func (p *testPair) start(name string) *testSide {
 	}
 	made := make(chan struct{})
 	s.Driver, err = New(Options{
-		Pair: &cfg.Pairs[0], HostConfig: cfg, Platform: plat, Witness: p.witness, Identity: id, Network: s, Boot: p.boots,
+		VMConfig: &cfg.Pairs[0], HostConfig: cfg, Platform: plat, Witness: p.witness, Identity: id, Network: s, Boot: p.boots,
 		Log: zerolog.New(&s.log), Publish: func(api.Event, bool) {},
 		Audit:      audit.Open(filepath.Join(cfg.StateDir, "audit.log"), name, zerolog.Nop()),
 		VMIdentity: func() *vmid.VMIdentity { return nil }, IsNightly: func() bool { return false },
@@ -291,7 +291,7 @@ func (s *testSide) Own() placement.Facts {
 func (s *testSide) IfUp(string, func()) {}
 
 func (s *testSide) MemoryIsShort(string) bool          { return false }
-func (s *testSide) ForgetPair(string)                  {}
+func (s *testSide) ForgetVM(string)                    {}
 func (s *testSide) IsInDoubt(string) bool              { return s.pair.isInDoubt.Load() }
 func (s *testSide) HasLeft(host string) bool           { return s.other(host) == nil }
 func (s *testSide) FindLastHeartbeat(string) time.Time { return time.Time{} }

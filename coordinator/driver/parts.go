@@ -31,11 +31,11 @@ import (
 func (d *Driver) openParts(o Options) pair.Start {
 	save := func(job func()) { d.workers.disk.do(job) }
 	d.sizes = machine.OpenSizes(machine.SizesOptions{
-		Pair: d.cfg, Host: d.host, StateDir: d.stateDir, Log: d.log, Save: save, Disks: d.disks.Sizes,
+		VMConfig: d.cfg, Host: d.host, StateDir: d.stateDir, Log: d.log, Save: save, Disks: d.disks.Sizes,
 		Changed: func() { d.loop.box.post(func() { d.sizes.Tell(d.say) }) },
 	})
 	d.Custody = custody.New(custody.Options{
-		Pair: d.cfg, Host: d.host, Dir: d.state, StateDir: d.stateDir, VMDir: d.dir, Adopter: d.platform, Cards: d.cards, Log: d.log,
+		VMConfig: d.cfg, Host: d.host, Dir: d.state, StateDir: d.stateDir, VMDir: d.dir, Adopter: d.platform, Cards: d.cards, Log: d.log,
 		QEMU: d.QEMU, Size: d.sizes.Next, Disks: d.disks.Layout, Record: d.LastRecord, Primary: d.speaking.Load, Ask: d.Ask,
 	})
 	attachable := func() console.QEMU {
@@ -45,12 +45,12 @@ func (d *Driver) openParts(o Options) pair.Start {
 		return nil
 	}
 	d.Console = console.New(console.Options{
-		Pair: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, QEMU: attachable, Primary: func() bool { return d.Role() == pair.Primary },
+		VM: d.cfg.Name, Dir: d.dir, Screen: d.cfg.VM.Screen, Log: d.log, QEMU: attachable, Primary: func() bool { return d.Role() == pair.Primary },
 		Input: func() { d.post(pair.Diverged{Reason: "console input"}) },
 	})
 	d.supervisor = o.Supervision
-	d.supervision = o.Supervision.OfPair(supervise.PairOptions{
-		Pair: d.cfg.Name, Loop: func() { d.loop.call(func() {}) }, Data: func() { d.data.Stats() },
+	d.supervision = o.Supervision.OfVM(supervise.VMOptions{
+		VM: d.cfg.Name, Loop: func() { d.loop.call(func() {}) }, Data: func() { d.data.Stats() },
 		Looks: d.checkGuest, Network: func() error { return d.cards.Look() },
 		Outputs: d.outputs, Deaf: func(reason string) { d.post(pair.SecondaryDeaf{Reason: reason}) }, HeldBack: d.reportHeldBack,
 		CheckStall: d.checkStall,
@@ -59,13 +59,13 @@ func (d *Driver) openParts(o Options) pair.Start {
 		card.IsWaitingForDisk = d.excuseSilence
 	}
 	d.Crashes = crash.New(crash.Options{
-		Pair: d.cfg.Name, Host: d.host, Dir: filepath.Join(d.state, "crashes"), Screen: d.cfg.VM.Screen, Log: d.log,
+		VM: d.cfg.Name, Host: d.host, Dir: filepath.Join(d.state, "crashes"), Screen: d.cfg.VM.Screen, Log: d.log,
 		Boots:   func() uint64 { return d.supervision.Guest.Boots.Load() + d.revived.Load() },
 		Console: func(limit int64) ([]byte, error) { return console.End(d.dir, limit) },
 	})
 	d.Sessions.storage, d.Sessions.cards = d.disks.Disks, len(d.cfg.Cards())
 	d.Sessions.streams = session.Streams{
-		Pair: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: bulkNetwork{o.Network, &d.place}, Relayed: d.stats.Relayed, Log: d.log,
+		VMConfig: d.cfg, Dir: d.dir, Platform: d.platform, Identity: o.Identity, Network: bulkNetwork{o.Network, &d.place}, Relayed: d.stats.Relayed, Log: d.log,
 		BeforeLoad: d.beforeLoad, BeforeRequest: d.awaitBegin, QEMU: func() qmp.Version { return d.qemu.Load().version() },
 	}
 	var start pair.Start

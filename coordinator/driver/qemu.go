@@ -340,7 +340,7 @@ func (d *Driver) launchQEMU(a pair.LaunchQEMU, s *protection) error {
 		original = d.findSavedModel()
 	}
 	if original != nil {
-		cfg = original.pair(d.cfg)
+		cfg = original.withMachine(d.cfg)
 	} else {
 		cfg.VM.Traits = d.chooseTraits(cfg)
 	}

@@ -20,25 +20,25 @@ const observeTimeout = 10 * time.Second
 // calls begin for the place to write to. An error means that the recording has not begun.
 func (r *Reports) Record(ctx context.Context, mac string, length time.Duration, begin func() (w io.Writer, flush func() error)) error {
 	if err := r.Payload.Recording(); err != nil {
-		return fmt.Errorf("record VM %s: %w", r.Pair.Name, err)
+		return fmt.Errorf("record VM %s: %w", r.VMConfig.Name, err)
 	}
 	l, err := r.Cards.ByMAC(mac)
 	if err != nil {
 		return err
 	}
 	if !r.recording.CompareAndSwap(false, true) {
-		return fmt.Errorf("VM %s is being recorded already", r.Pair.Name)
+		return fmt.Errorf("VM %s is being recorded already", r.VMConfig.Name)
 	}
 	defer r.recording.Store(false)
 	octx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
 	var rec *recording.Writer
 	err = l.Observe(octx, func(cfg compare.Config, state []byte, mono, real int64) compare.Observer {
-		rec = recording.NewWriter(recording.Header{Host: r.HostConfig.Node, Pair: r.Pair.Name}, cfg, state, mono, real)
+		rec = recording.NewWriter(recording.Header{Host: r.HostConfig.Node, VM: r.VMConfig.Name}, cfg, state, mono, real)
 		return rec
 	})
 	if err != nil {
-		return fmt.Errorf("record VM %s: %w; only the primary's host of a protected VM can record", r.Pair.Name, err)
+		return fmt.Errorf("record VM %s: %w; only the primary's host of a protected VM can record", r.VMConfig.Name, err)
 	}
 	w, flush := begin()
 	end, stop := context.WithTimeout(ctx, length)

@@ -97,7 +97,7 @@ func TestAdoptionContinues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.witness.Swap(t.Context(), rec, witness.Record{Pair: "g", Generation: rec.Generation + 1, Primary: "a"}); err != nil {
+	if _, err := p.witness.Swap(t.Context(), rec, witness.Record{VM: "g", Generation: rec.Generation + 1, Primary: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	a = a.restart()

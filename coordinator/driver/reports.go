@@ -24,7 +24,7 @@ import (
 // reportsOptions are what Reports needs from the VM's driver.
 type reportsOptions struct {
 	HostConfig *config.Config
-	Pair       *config.Pair
+	VMConfig   *config.Pair
 	Cards      *cards.Cards // the VM's network cards
 	Log        zerolog.Logger
 	// Present returns the VM's configuration with the settings that have been changed since the
@@ -52,8 +52,8 @@ type Reports struct {
 // open prepares the directory. It is called before anything else.
 func (r *Reports) open(o reportsOptions) {
 	r.reportsOptions = o
-	r.Tolerances.Init(o.Pair.Tolerances)
-	r.Dir = filepath.Join(o.HostConfig.StateDir, "reports", o.Pair.Name)
+	r.Tolerances.Init(o.VMConfig.Tolerances)
+	r.Dir = filepath.Join(o.HostConfig.StateDir, "reports", o.VMConfig.Name)
 	r.Payload = report.Payload(o.HostConfig.Reports.Payload)
 	r.startCollector()
 }
@@ -61,7 +61,7 @@ func (r *Reports) open(o reportsOptions) {
 func (r *Reports) startCollector() {
 	o, c := r.reportsOptions, &r.HostConfig.Reports
 	collector, err := report.NewCollector(report.Options{
-		Dir: r.Dir, Host: o.HostConfig.Node, Pair: o.Pair.Name, Payload: r.Payload,
+		Dir: r.Dir, Host: o.HostConfig.Node, VM: o.VMConfig.Name, Payload: r.Payload,
 		Limits: report.Limits{MaxSize: c.MaxSize.Bytes(), MaxAge: c.MaxAge.D()}, Rate: float64(c.Rate),
 		Context: c.ContextBytes, Tolerances: func() []compare.Tolerance { return o.Present().Compared() },
 		Failed: func(err error) { o.Log.Warn().Err(err).Msg("write a report") },

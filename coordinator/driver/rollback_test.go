@@ -227,11 +227,11 @@ type awayWitness struct {
 
 var errAway = errors.New("no member answers")
 
-func (a *awayWitness) Get(ctx context.Context, pair string) (witness.Record, error) {
+func (a *awayWitness) Get(ctx context.Context, vm string) (witness.Record, error) {
 	if a.away.Load() {
 		return witness.Record{}, errAway
 	}
-	return a.Witness.Get(ctx, pair)
+	return a.Witness.Get(ctx, vm)
 }
 
 func (a *awayWitness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
@@ -241,11 +241,11 @@ func (a *awayWitness) Swap(ctx context.Context, prev, next witness.Record) (witn
 	return a.Witness.Swap(ctx, prev, next)
 }
 
-func (a *awayWitness) Ready(ctx context.Context, pairs ...string) error {
+func (a *awayWitness) Ready(ctx context.Context, vms ...string) error {
 	if a.away.Load() {
 		return errAway
 	}
-	return a.Witness.Ready(ctx, pairs...)
+	return a.Witness.Ready(ctx, vms...)
 }
 
 // TestRollbackTooLate: while the snapshot is copied the VM moves to another host, or the witness

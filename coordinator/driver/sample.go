@@ -6,9 +6,9 @@ import (
 )
 
 // Sample returns the VM's metrics: its status st, and the counters that the status lacks.
-func (d *Driver) Sample(st *api.PairStatus) metrics.Pair {
+func (d *Driver) Sample(st *api.PairStatus) metrics.VM {
 	p, _ := d.views.traffic.ask()
-	s := metrics.Pair{Status: st, Traffic: p.Stats, Took: d.stats.Hists(), Reports: d.Reports.Stats(), Faults: d.teller.faults.Load()}
+	s := metrics.VM{Status: st, Traffic: p.Stats, Took: d.stats.Hists(), Reports: d.Reports.Stats(), Faults: d.teller.faults.Load()}
 	if d.cfg.VM.RebootCrashed() { // otherwise the VM has no devices that report crashes
 		s.Crashes = d.Crashes.Count()
 	}

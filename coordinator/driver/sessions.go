@@ -154,7 +154,7 @@ func (s *Sessions) Leave(host string, over func(local, remote net.Addr) bool) {
 func (s *Sessions) ExpectLink(h proxy.Hello) error {
 	now := s.shared.Load()
 	if now == nil || now.CardOf(h.Session, s.cards) < 0 || now.Ctx.Err() != nil {
-		return fmt.Errorf("session %x of VM %s is not expected here", h.Session, h.Pair)
+		return fmt.Errorf("session %x of VM %s is not expected here", h.Session, h.VM)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (s *Sessions) AcceptState(ctx context.Context, in *session.Stream) error {
 func (s *Sessions) AcceptDisk(ctx context.Context, in *session.Stream) error {
 	now := s.shared.Load()
 	if now != nil && !s.storage.Replicates() {
-		return session.Refuse(in.Conn, fmt.Errorf("VM %s has no disks here; compare the configurations", s.streams.Pair.Name))
+		return session.Refuse(in.Conn, fmt.Errorf("VM %s has no disks here; compare the configurations", s.streams.VMConfig.Name))
 	}
 	if err := s.streams.Admit(now.of(), peer.ClassDisk, in); err != nil {
 		return err

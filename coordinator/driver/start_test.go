@@ -40,7 +40,7 @@ func TestStartThatLosesTheRecordChangesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := witness.Record{Pair: "g", Generation: rec.Generation + 1, Primary: "b"}
+	next := witness.Record{VM: "g", Generation: rec.Generation + 1, Primary: "b"}
 	if _, err := p.witness.Swap(ctx, rec, next); err != nil {
 		t.Fatal(err)
 	}

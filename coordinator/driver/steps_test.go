@@ -30,7 +30,7 @@ func TestNoSecondaryIsNamedBeforeTheNotes(t *testing.T) {
 	must.OK(t, err)
 	release := make(chan struct{})
 	d.workers.disk.do(func() { <-release }) // the state directory hangs, until the swap gives up
-	next := witness.Record{Pair: "g", Generation: before.Generation + 1, Primary: "a", Secondary: "b"}
+	next := witness.Record{VM: "g", Generation: before.Generation + 1, Primary: "a", Secondary: "b"}
 	d.loop.call(func() { d.act(pair.Swap{Op: 1000, Prev: before, Next: next}) })
 	d.workers.witness.awaitQueued()
 	close(release)

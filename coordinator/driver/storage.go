@@ -17,7 +17,7 @@ import (
 // of the driver.
 func (d *Driver) openDisks(history identity.History) {
 	d.disks.Disks = storage.New(storage.Options{
-		Pair: d.cfg, Host: d.host, StateDir: d.stateDir, VMDir: d.dir, Log: d.log,
+		VMConfig: d.cfg, Host: d.host, StateDir: d.stateDir, VMDir: d.dir, Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, Save: func(job func()) { d.workers.disk.do(job) },
 		QEMU: d.QEMU, Turns: d.giveTurn, Session: d.Sessions.disks,
 		Post: d.post, Say: func(text string) { d.loop.box.post(func() { d.say(text) }) },
@@ -48,7 +48,7 @@ func (d *Driver) openDisks(history identity.History) {
 	}
 	age.Load()
 	d.backups.Options = backup.Options{
-		Pair: d.cfg.Name, Host: d.host, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
+		VM: d.cfg.Name, Host: d.host, VMDir: d.dir, Layout: d.disks.Layout(), Log: d.log,
 		Ctx: d.ctx, Go: d.watchers.Go, QEMU: d.QEMU, Turns: d.giveTurn, Where: d.where, Agent: d.Agent, Stands: d.explainPause,
 		Config: d.cfg, OutcomePath: filepath.Join(d.stateDir, "backups", d.cfg.Name), Age: age,
 		Identity: d.identifyVM, Record: d.LastRecord, CheckImages: d.checkImages,

@@ -39,7 +39,7 @@ func TestSlowOverlaysAreNoSilentQEMU(t *testing.T) {
 	d, qemu := &Driver{}, promptQEMU{monitor: q}
 	d.qemu.Store(&qemuHandle{QEMU: qemu, run: &platform.Running{QEMU: qemu}})
 	image := config.Disk{Path: filepath.Join(t.TempDir(), "image"), Format: "raw", Size: 1 << 20, Kind: "replicated"}
-	d.disks.Disks = storage.New(storage.Options{Pair: &config.Pair{Name: "g", Disks: []config.Disk{image}}, StateDir: t.TempDir(), Log: zerolog.Nop(), Ctx: t.Context()})
+	d.disks.Disks = storage.New(storage.Options{VMConfig: &config.Pair{Name: "g", Disks: []config.Disk{image}}, StateDir: t.TempDir(), Log: zerolog.Nop(), Ctx: t.Context()})
 	dir := d.disks.Layout().Dir
 	must.OK(t, os.MkdirAll(dir, 0o700))
 	must.OK(t, os.WriteFile(filepath.Join(dir, "disk0-hidden.qcow2"), nil, 0o600))

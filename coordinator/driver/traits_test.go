@@ -40,7 +40,7 @@ func TestCopyKeepsTheMachine(t *testing.T) {
 	} {
 		var m model
 		must.OK(t, json.Unmarshal([]byte(text), &m.asked))
-		if got := m.pair(&config.Pair{Network: config.Network{MTU: 1400}}).VM.Traits; !reflect.DeepEqual(got, want) {
+		if got := m.withMachine(&config.Pair{Network: config.Network{MTU: 1400}}).VM.Traits; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v", text, got)
 		}
 	}

@@ -23,7 +23,7 @@ func TestUnheard(t *testing.T) {
 		{"", false, false, pair.Ready, "has no copy", "start that host"},
 		{"b", false, false, pair.Protected, "", ""},
 	} {
-		v := view{state: c.state, record: witness.Record{Pair: "g", Generation: 3, Primary: "a", Secondary: c.secondary}, peers: []api.Peer{{Node: "a", Up: c.aUp}, {Node: "b", Up: c.bUp}}}
+		v := view{state: c.state, record: witness.Record{VM: "g", Generation: 3, Primary: "a", Secondary: c.secondary}, peers: []api.Peer{{Node: "a", Up: c.aUp}, {Node: "b", Up: c.bUp}}}
 		got := v.explainLostPrimary()
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) || !strings.Contains(got, c.wish) {
 			t.Errorf("%+v: %q", c, got)

@@ -65,7 +65,7 @@ const viewLimit = 2 * time.Second
 
 // views holds the probes that answer readers of the status, even while a part of the driver hangs.
 type views struct {
-	pair    probe[view]    // the loop
+	vm      probe[view]    // the loop
 	traffic probe[traffic] // the data paths
 	settled time.Time      // when a view last found no change of roles; loop only
 }
@@ -90,7 +90,7 @@ func countTraffic(of *cards.Cards) traffic {
 
 // openViews is called before the loop begins.
 func (d *Driver) openViews() {
-	d.views.pair = probe[view]{limit: viewLimit, gone: d.loop.ended, last: d.look(), put: func(answer func(view)) {
+	d.views.vm = probe[view]{limit: viewLimit, gone: d.loop.ended, last: d.look(), put: func(answer func(view)) {
 		d.loop.box.post(func() { answer(d.look()) })
 	}}
 	d.views.traffic = probe[traffic]{limit: viewLimit, gone: d.loop.ended, last: traffic{Stats: proxy.Stats{Role: "idle"}}, put: func(answer func(traffic)) {
@@ -166,7 +166,7 @@ func (d *Driver) Maintained() bool { return d.notes.Maintenance() != nil }
 
 // LastRecord returns the ownership record as the pair machine last saw it.
 func (d *Driver) LastRecord() witness.Record {
-	v, _ := d.views.pair.ask()
+	v, _ := d.views.vm.ask()
 	return v.record
 }
 
@@ -176,21 +176,21 @@ const changeLimit = 30 * time.Second
 // FindWork reports whether work is under way on this host that will end by itself: a change of
 // roles, or a copy of the VM.
 func (d *Driver) FindWork() (changes, copies bool) {
-	v, silent := d.views.pair.ask()
+	v, silent := d.views.vm.ask()
 	return silent.IsZero() && v.changes, silent.IsZero() && v.copies
 }
 
 // HasPart reports whether another host has a part in the VM. That is so if the VM's entry lists the
 // host, or if the host has a copy of the VM or is getting one.
 func (d *Driver) HasPart(host string) bool {
-	v, _ := d.views.pair.ask()
+	v, _ := d.views.vm.ask()
 	return host == v.record.Primary || host == v.record.Secondary || host == v.peer.Node ||
 		slices.ContainsFunc(d.Config().Nodes, func(n config.PairNode) bool { return n.Name == host })
 }
 
 // Strangers returns the VM's connected hosts that use another witness than this host does.
 func (d *Driver) Strangers() []string {
-	v, _ := d.views.pair.ask()
+	v, _ := d.views.vm.ask()
 	return v.strangers
 }
 
@@ -202,14 +202,14 @@ func (d *Driver) Checkpoints(after int) (list []api.CheckpointRecord, next int) 
 
 // where returns the VM's present state and role on this host, and the reason for them.
 func (d *Driver) where() (pair.State, pair.Role, string) {
-	v, _ := d.views.pair.ask()
+	v, _ := d.views.vm.ask()
 	return v.state, v.role, v.reason
 }
 
 // Role returns this host's present role. It returns NoRole after the driver has ended, and while
 // the loop does not answer.
 func (d *Driver) Role() pair.Role {
-	v, silent := d.views.pair.ask()
+	v, silent := d.views.vm.ask()
 	if !silent.IsZero() || d.loop.hasEnded() {
 		return pair.NoRole
 	}
@@ -223,7 +223,7 @@ const recentCheckpoints = 8
 // Status returns the VM's present status. For a part that does not answer, it has the last known
 // values. The second result is false if the driver has ended.
 func (d *Driver) Status() (api.PairStatus, bool) {
-	v, loopSilentSince := d.views.pair.ask()
+	v, loopSilentSince := d.views.vm.ask()
 	if d.loop.hasEnded() {
 		return api.PairStatus{Pair: d.cfg.Name, Node: d.host}, false
 	}

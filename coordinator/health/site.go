@@ -40,7 +40,7 @@ func JudgeHost(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 		s.CertExpires, s.EtcdExpires, s.TokenExpires = sample.CertExpires, sample.EtcdExpires, sample.TokenExpires
 	}
 	for i := range st.Pairs {
-		s.Pairs = append(s.Pairs, metrics.Pair{Status: &st.Pairs[i]})
+		s.VMs = append(s.VMs, metrics.VM{Status: &st.Pairs[i]})
 	}
 	s.Peers = ListPeers(st.Pairs)
 	v := &verdict.Verdict{Code: verdict.Up, Level: verdict.OK, Word: "up", Why: "Host " + st.Node + " answers.", Since: st.Since}
@@ -83,9 +83,9 @@ func MarkUncarried(h *api.OverviewHost, whyByVM map[string]string) {
 }
 
 // ListPeers returns the other hosts of some VMs, each once.
-func ListPeers(pairs []api.PairStatus) (all []api.Peer) {
-	for i := range pairs {
-		for _, p := range slices.Concat(pairs[i].Peers, []api.Peer{pairs[i].Peer}) {
+func ListPeers(vms []api.PairStatus) (all []api.Peer) {
+	for i := range vms {
+		for _, p := range slices.Concat(vms[i].Peers, []api.Peer{vms[i].Peer}) {
 			if p.Node != "" && !slices.ContainsFunc(all, func(o api.Peer) bool { return o.Node == p.Node }) {
 				all = append(all, p)
 			}

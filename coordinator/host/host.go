@@ -163,7 +163,7 @@ func (h *Host) OpenDataPath(p *config.Pair, path platform.Path, log zerolog.Logg
 	conns := &connections{dir: platform.VMDir(h.runDir, p.Name), card: p.Network.Number, log: log}
 	px, err := proxy.Open(proxy.Options{
 		SaveAdjusted: conns.save,
-		Pair:         p.Name, Tap: p.Network.Tap, Uplink: p.Network.Uplink, MAC: p.Network.HardwareAddr(), Path: path,
+		VM:           p.Name, Tap: p.Network.Tap, Uplink: p.Network.Uplink, MAC: p.Network.HardwareAddr(), Path: path,
 		HoldMin: p.Hold.Min.D(), HoldMax: p.Hold.Max.D(), Log: log, Events: events,
 		Tolerances: p.Compared(), Context: report.CheckedContext, Bridge: bridgeOf(path),
 	})

@@ -22,7 +22,7 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 		{"input after a while", 300 * ms, Talks{Heard: true}, 325 * ms},
 		{"input shortly before the next one", 990 * ms, Talks{Heard: true}, 1000 * ms},
 	} {
-		m := New(Config{Pair: "g", Self: "a"})
+		m := New(Config{VM: "g", Self: "a"})
 		m.SetIntervals(1000*ms, 25*ms)
 		m.clock.now = time.Hour
 		m.ckpt.scheduleNext()
@@ -41,7 +41,7 @@ func TestTalksBringCheckpointsForward(t *testing.T) {
 		}
 	}
 	// Traffic during a checkpoint counts after that checkpoint.
-	m := New(Config{Pair: "g", Self: "a"})
+	m := New(Config{VM: "g", Self: "a"})
 	m.clock.now = time.Hour
 	m.SetIntervals(1000*ms, 25*ms)
 	m.ckpt.noteTraffic(Talks{Sent: true})
@@ -72,7 +72,7 @@ func TestDueCheckpointsWaitForAMoment(t *testing.T) {
 		{"much changed memory", 2000 * ms, 0, 300 * ms, MemoryChanged{}, 300 * ms},
 		{"an epoch with output", 1000 * ms, 25 * ms, 10 * ms, Talks{Sent: true}, 25 * ms},
 	} {
-		m := New(Config{Pair: "g", Self: "a", Strict: true})
+		m := New(Config{VM: "g", Self: "a", Strict: true})
 		m.state, m.role, m.qemu.id, m.clock.now = Protected, Primary, 1, time.Hour
 		m.SetIntervals(c.idle, c.talking)
 		m.ckpt.scheduleNext()
@@ -120,7 +120,7 @@ func TestBackgroundCheckpointsDoNotQueue(t *testing.T) {
 		{"much changed memory", 0, 100 * ms, Diverged{Reason: "payload"}, MemoryChanged{}},
 		{"output in epochs", 25 * ms, 100 * ms, MemoryChanged{}, Talks{Sent: true}},
 	} {
-		m := New(Config{Pair: "g", Self: "a", Strict: true})
+		m := New(Config{VM: "g", Self: "a", Strict: true})
 		m.state, m.role, m.qemu.id, m.clock.now = Protected, Primary, 1, time.Hour
 		m.SetIntervals(300*ms, c.talking)
 		m.ckpt.scheduleNext()

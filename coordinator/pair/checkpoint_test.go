@@ -11,7 +11,7 @@ import (
 func TestArmingTakesItsTime(t *testing.T) {
 	const gib = 1 << 30
 	for memory, want := range map[int64]time.Duration{0: 10 * time.Second, gib: 12 * time.Second, 64 * gib: 138 * time.Second} {
-		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b"}})
+		m := New(Config{VM: "g", Self: "a", Peers: []string{"b"}})
 		m.state, m.role, m.partner, m.session, m.syncing.step = Syncing, Primary, "b", "s-1", syncCopying
 		m.Step(Copied{Session: "s-1", Memory: memory})
 		if got := m.clock.deadlines[timerPhase] - m.clock.now; got != want {

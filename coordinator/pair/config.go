@@ -6,10 +6,10 @@ import (
 	"colod/coordinator/pair/identity"
 )
 
-// Config configures a Machine. Durations of zero take the defaults. Pair is the name of the VM, and
+// Config configures a Machine. Durations of zero take the defaults. VM is the name of the VM, and
 // Self is the name of this host.
 type Config struct {
-	Pair, Self  string
+	VM, Self    string
 	Peers       []string // the other hosts, in the order of the VM's list
 	First       bool     // this host is the primary of a new VM
 	Outside     bool     // Choose may find a host that is not in the list

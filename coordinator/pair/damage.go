@@ -13,7 +13,7 @@ func (m *Machine) explainDamage(host string) string {
 	if m.damage.Host != host || host == "" {
 		return ""
 	}
-	return "the disks differ, and colod cannot tell which are damaged: " + m.damage.How + "; colod disk repair " + m.cfg.Pair + " chooses the primary's"
+	return "the disks differ, and colod cannot tell which are damaged: " + m.damage.How + "; colod disk repair " + m.cfg.VM + " chooses the primary's"
 }
 
 // doDisksDiffer reports whether the disks of the two hosts in the ownership record are known to
@@ -24,12 +24,12 @@ func (m *Machine) doDisksDiffer() bool { return m.explainDamage(m.owner.Record.S
 // disks differ.
 func (m *Machine) explainDiskChoice() string {
 	r := &m.owner.Record
-	return m.explainHeldTakeover() + ". To boot from those of host " + r.Primary + ", run colod start " + m.cfg.Pair + " --force on host " + r.Primary
+	return m.explainHeldTakeover() + ". To boot from those of host " + r.Primary + ", run colod start " + m.cfg.VM + " --force on host " + r.Primary
 }
 
 func (m *Machine) explainHeldTakeover() string {
 	host := m.owner.Record.Secondary
-	return "the disks differ, so host " + host + " does not take over. To continue with its disks, run colod failover " + m.cfg.Pair + " --force on host " + host
+	return "the disks differ, so host " + host + " does not take over. To continue with its disks, run colod failover " + m.cfg.VM + " --force on host " + host
 }
 
 // isSecondaryWaiting reports on the primary's host whether the secondary keeps its copy for an

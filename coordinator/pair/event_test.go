@@ -11,7 +11,7 @@ import (
 
 // TestSwapResult: only what a witness is sure of is won, lost or failed.
 func TestSwapResult(t *testing.T) {
-	r := witness.Record{Pair: "g", Generation: 3, Primary: "a"}
+	r := witness.Record{VM: "g", Generation: 3, Primary: "a"}
 	for _, c := range []struct {
 		err  error
 		want Outcome

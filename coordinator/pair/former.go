@@ -26,12 +26,12 @@ func (st *idleState) restoreFormerRecord() {
 		case s == nil || s.Witness != m.owner.Witness:
 			// That host has not reported, or has not reached the new witness yet.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record; waiting for host %[1]s, which may know a newer one. "+
-				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.Pair), true)
+				"If host %[1]s is lost, start the VM from the disks here: colod start %[2]s --force", name, m.cfg.VM), true)
 			return
 		case s.Former != 0 && former.Exists() && s.FormerWitness != m.owner.FormerWitness():
 			// Generations of different witnesses cannot be compared, so an operator decides.
 			m.reportWait(fmt.Sprintf("the new witness has no ownership record, and hosts %s and %s have used different witnesses before. "+
-				"Start the VM on the host that ran it last: colod start %s --force", m.cfg.Self, name, m.cfg.Pair), true)
+				"Start the VM on the host that ran it last: colod start %s --force", m.cfg.Self, name, m.cfg.VM), true)
 			return
 		case s.Former > former.Generation:
 			m.setReason("the new witness has no ownership record; host " + name + " writes it again")

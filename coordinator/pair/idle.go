@@ -396,6 +396,6 @@ func (st *idleState) awaitNewPrimary() {
 		return
 	}
 	m.reportWait("the VM ran here under another witness, and the record of this witness names host "+m.owner.Record.Primary+
-		", as after the restore of an older backup. If the VM is here, run: colod failover "+m.cfg.Pair+" --force", true)
+		", as after the restore of an older backup. If the VM is here, run: colod failover "+m.cfg.VM+" --force", true)
 	st.schedulePoll()
 }

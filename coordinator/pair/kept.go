@@ -46,9 +46,9 @@ func (st *idleState) explainKeptQEMU() (why string, needsOperator bool) {
 	switch {
 	case !m.peers.isUp(to):
 		return "host " + to + " should have taken over, but does not answer. The VM is paused here until it does. If host " + to + " is off, resume the VM here: colod failover " +
-			m.cfg.Pair + " --force", true
+			m.cfg.VM + " --force", true
 	case m.peers.hasNoQEMU(to):
-		return "host " + to + " should have taken over, but has lost its copy of the VM. The VM is paused here. To resume it: colod failover " + m.cfg.Pair +
+		return "host " + to + " should have taken over, but has lost its copy of the VM. The VM is paused here. To resume it: colod failover " + m.cfg.VM +
 			" --force. Anything that host " + to + " sent to clients in its last moment is then lost", true
 	}
 	return "host " + to + " has won and is about to take over", false
@@ -91,8 +91,8 @@ func (st *idleState) explainWait() (why string, needsOperator bool) {
 	}
 	// Without a secondary in the record, the other host is the one that handed the VM over.
 	if s := m.peers.lastStatus(other); m.owner.Record.Secondary == "" && s != nil && s.HasQEMU {
-		return "host " + other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.Pair + " --force on host " + other +
-			". To start it from the disks of host " + m.cfg.Self + " instead: colod start " + m.cfg.Pair + " --force", true
+		return "host " + other + " has the VM, paused as it was handed over. To resume it: colod failover " + m.cfg.VM + " --force on host " + other +
+			". To start it from the disks of host " + m.cfg.Self + " instead: colod start " + m.cfg.VM + " --force", true
 	}
 	return "the VM is not here, and is started again unless host " + other + " still has a running copy", false
 }

@@ -118,8 +118,8 @@ func New(cfg Config) *Machine {
 	cfg.defaults()
 	m := &Machine{cfg: cfg, state: Idle, reason: "colod starts"}
 
-	m.owner = ownership.New(cfg.Pair, cfg.Self, cfg.Identity)
-	m.disks = coldstart.New(cfg.Pair, cfg.Self, cfg.TakeoverWait, &m.owner)
+	m.owner = ownership.New(cfg.VM, cfg.Self, cfg.Identity)
+	m.disks = coldstart.New(cfg.VM, cfg.Self, cfg.TakeoverWait, &m.owner)
 	m.peers = peerSet{cfg: &m.cfg, out: &m.out, clock: &m.clock, owner: &m.owner}
 	m.requests = requestQueue{cfg: &m.cfg, out: &m.out, owner: &m.owner, peers: &m.peers}
 	m.qemu = localQEMU{out: &m.out, clock: &m.clock}

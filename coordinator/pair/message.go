@@ -348,7 +348,7 @@ func (m Refused) check() error {
 }
 
 func (m Armed) check() error {
-	return errors.Join(checkSession(m.Session), m.Record.Check(m.Record.Pair))
+	return errors.Join(checkSession(m.Session), m.Record.Check(m.Record.VM))
 }
 
 func (m Abort) check() error { return errors.Join(checkSession(m.Session), checkReason(m.Reason)) }

@@ -18,7 +18,7 @@ var samples = []Message{
 	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
-	Armed{Session: "ab-1", Record: witness.Record{Pair: "g", Generation: 8, Primary: "a", Secondary: "b", Reason: "protected"}},
+	Armed{Session: "ab-1", Record: witness.Record{VM: "g", Generation: 8, Primary: "a", Secondary: "b", Reason: "protected"}},
 	Abort{Session: "ab-1", Reason: "link lost"},
 	PeerQEMUDied{Session: "ab-1", Generation: 8, Reason: "killed"},
 	PeerEnded{Generation: 8, Reason: "guest-shutdown"},
@@ -147,7 +147,7 @@ func FuzzDecodeMessage(f *testing.F) {
 func FuzzMachine(f *testing.F) {
 	f.Add([]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32})
 	f.Fuzz(func(t *testing.T, script []byte) {
-		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}, First: true, AutoProtect: true, Strict: true, Fencing: len(script)&1 != 0, FencingRequired: len(script)&2 != 0, Outside: len(script)&4 != 0})
+		m := New(Config{VM: "g", Self: "a", Peers: []string{"b", "c"}, First: true, AutoProtect: true, Strict: true, Fencing: len(script)&1 != 0, FencingRequired: len(script)&2 != 0, Outside: len(script)&4 != 0})
 		m.Step(Start{Boot: 1})
 		for i := 0; i+1 < len(script); i += 2 {
 			m.Step(Tick{Now: m.clock.now + 1<<(script[i+1]%36)})
@@ -164,7 +164,7 @@ func anyEvent(m *Machine, k, arg byte) Event {
 	if arg&1 != 0 {
 		err = "failed"
 	}
-	rec := witness.Record{Pair: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Primary: "a"}
+	rec := witness.Record{VM: "g", Generation: m.owner.Record.Generation + uint64(arg>>6), Primary: "a"}
 	if arg&2 != 0 {
 		rec.Primary = "b"
 	}

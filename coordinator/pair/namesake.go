@@ -28,9 +28,9 @@ func (n namesakes) yield() bool {
 
 // explainNamesake returns the text for an operator when a namesake has overwritten this host's
 // ownership record.
-func explainNamesake(host, pair string) string {
+func explainNamesake(host, vm string) string {
 	return fmt.Sprintf("another machine named %s has started the VM too, and this host takes the ownership record back. Switch that machine off. "+
-		"If it keeps serving clients until then, run: colod migrate %s", host, pair)
+		"If it keeps serving clients until then, run: colod migrate %s", host, vm)
 }
 
 // refuseIfReplaced refuses the requests with which a replaced machine would change the ownership

@@ -10,12 +10,12 @@ import (
 // newReadyMachine makes a pair machine that is ready to run a secondary for host a.
 func newReadyMachine(t *testing.T) *Machine {
 	t.Helper()
-	m := New(Config{Pair: "g", Self: "b", Peers: []string{"a", "c"}, Strict: true})
+	m := New(Config{VM: "g", Self: "b", Peers: []string{"a", "c"}, Strict: true})
 	m.Step(Start{Boot: 1})
 	m.Step(PeerUp{Peer: "a"})
 	m.Step(PeerUp{Peer: "c"})
 	m.Step(QEMUFound{Op: m.qemu.finding})
-	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 3, Primary: "a"}})
+	m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{VM: "g", Generation: 3, Primary: "a"}})
 	m.Step(Muted{Op: m.path.muting})
 	if m.State() != Ready || !m.isReady() {
 		t.Fatalf("%s, %s", m.State(), m.Reason())
@@ -48,7 +48,7 @@ func TestPrepareOfAnotherThanThePrimary(t *testing.T) {
 	if len(sent[Refused](acts)) != 0 || m.State() != Ready {
 		t.Fatalf("a newer generation is to be looked at: %v", acts)
 	}
-	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{Pair: "g", Generation: 4, Primary: "a", Secondary: "d"}})
+	acts = m.Step(RecordRead{Op: m.owner.ReadOp, Record: witness.Record{VM: "g", Generation: 4, Primary: "a", Secondary: "d"}})
 	if _, ok := sent[Refused](acts)["c"]; !ok || m.State() != Ready {
 		t.Fatalf("the record does not name it: %v", acts)
 	}

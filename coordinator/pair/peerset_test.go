@@ -14,7 +14,7 @@ import (
 func newPeerSet() *peerSet {
 	owner := ownership.New("g", "a", identity.New(identity.Options{}))
 	owner.Witness = "x"
-	owner.Learn(witness.Record{Pair: "g", Generation: 5, Primary: "a"})
+	owner.Learn(witness.Record{VM: "g", Generation: 5, Primary: "a"})
 	ps := &peerSet{cfg: &Config{Self: "a", Identity: owner.Identity}, out: &outbox{}, clock: &clock{}, owner: &owner}
 	ps.ensure("b").up = true
 	return ps

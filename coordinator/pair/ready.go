@@ -218,7 +218,7 @@ func (st *readyState) watchPrimary() {
 		m.setReason("the VM runs on host " + primary)
 	case coldstart.StartScheduled:
 		m.setReason("host " + primary + " ran the VM last and does not answer; the disks here are current, so the VM starts here in " +
-			m.cfg.TakeoverWait.String() + ", or at once with colod start " + m.cfg.Pair)
+			m.cfg.TakeoverWait.String() + ", or at once with colod start " + m.cfg.VM)
 	case coldstart.StartNow:
 		m.toClaiming(claim{how: Alone}, "host "+primary+" no longer has the VM's disks, so the VM is started from those of host "+m.cfg.Self)
 	case coldstart.StartOverdue:

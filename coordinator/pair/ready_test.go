@@ -22,8 +22,8 @@ func TestWithdrawnRequestLaunchesNothing(t *testing.T) {
 		{"it still waits", Received{From: "b", Msg: Status{Boot: 1, State: Syncing, Role: Primary, Generation: 3, Session: "s-1"}}, Syncing},
 		{"another node is lost", PeerDown{Peer: "c"}, Syncing},
 	} {
-		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b", "c"}})
-		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Primary: "b"})
+		m := New(Config{VM: "g", Self: "a", Peers: []string{"b", "c"}})
+		m.owner.Learn(witness.Record{VM: "g", Generation: 3, Primary: "b"})
 		m.toReady("the VM runs on host b")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3}})

@@ -164,14 +164,14 @@ func (st *stoppedState) hasEndedLastCopy() bool {
 // host that waits for the record also shows this as its reason.
 func (m *Machine) reportStaleRecord() string {
 	if m.owner.IsUsurped() {
-		return explainNamesake(m.cfg.Self, m.cfg.Pair)
+		return explainNamesake(m.cfg.Self, m.cfg.VM)
 	}
 	where := "On the host that has the VM"
 	if !m.peers.knowsNewerRecord() {
 		where = "If host " + m.owner.Record.Primary + " has the VM, run there"
 	}
 	why := fmt.Sprintf("the ownership record went back from generation %d to %s, as after the restore of an older backup of the witness. %s: colod failover %s --force",
-		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.Pair)
+		m.peers.newestGeneration(), m.owner.StaleRecord(), where, m.cfg.VM)
 	if m.state == Idle || m.state == Ready || m.state == Claiming {
 		m.reportWait(why, true)
 		m.ready.runsOn = "" // the reason is set again once the record is no longer stale
@@ -196,7 +196,7 @@ func (m *Machine) rewriteStaleRecord() {
 	case !serves || m.owner.SwapOp != 0:
 	case m.owner.IsStale():
 		if m.owner.IsUsurped() {
-			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.Pair)})
+			m.out.emit(Note{Text: explainNamesake(m.cfg.Self, m.cfg.VM)})
 		}
 		m.swapRecord(witness.Record{Primary: m.owner.Record.Primary, Secondary: m.owner.Record.Secondary}, "written again: the witness had an older record")
 	case m.owner.RewriteRequested:

@@ -22,9 +22,9 @@ func TestStartOfReleased(t *testing.T) {
 		{"here", "b", ReleasedOn("b") + " by an operator", false, false},
 		{"ended", "a", "ended by an operator", false, false},
 	} {
-		m := New(Config{Pair: "g", Self: "b", Peers: []string{"a"}})
+		m := New(Config{VM: "g", Self: "b", Peers: []string{"a"}})
 		m.state, m.stopped.settled = Stopped, true
-		m.owner.Record = witness.Record{Pair: "g", Generation: 4, Primary: c.primary, Ended: true, Reason: c.reason}
+		m.owner.Record = witness.Record{VM: "g", Generation: 4, Primary: c.primary, Ended: true, Reason: c.reason}
 		why := m.stopped.startVM(Ask{ID: 1, Op: OpStart, Force: c.force})
 		if c.refused != strings.Contains(why, "--force") || !c.refused && why != "" {
 			t.Errorf("released %s: %q", c.name, why)

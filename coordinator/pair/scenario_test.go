@@ -99,7 +99,7 @@ func (s *story) setHosts(count int) {
 	}
 	for _, name := range s.names {
 		n := &storyHost{name: name, hold: map[string]bool{}, fail: map[string]string{}}
-		n.cfg = Config{Pair: "g", Self: name, First: name == "a", AutoProtect: true, Strict: true, Guest: "x"}
+		n.cfg = Config{VM: "g", Self: name, First: name == "a", AutoProtect: true, Strict: true, Guest: "x"}
 		for _, o := range s.names {
 			if o != name {
 				n.cfg.Peers = append(n.cfg.Peers, o)
@@ -425,7 +425,7 @@ func (s *story) line(text string) {
 		s.recs = map[string]witness.Record{}
 		maps.Copy(s.recs, s.saved)
 	case "seed": // witness, primary, secondary
-		s.recs[f[1]] = witness.Record{Pair: "g", Generation: 2, Primary: f[2], Secondary: strings.Join(f[3:], "")}
+		s.recs[f[1]] = witness.Record{VM: "g", Generation: 2, Primary: f[2], Secondary: strings.Join(f[3:], "")}
 	case "nodes":
 		count, err := strconv.Atoi(f[1])
 		if err != nil {

@@ -202,7 +202,7 @@ func (s *selection) forwardStart(a Ask) bool {
 	}
 	if !a.Wished && !m.drain.on && m.cfg.Identity.HasEditedImage() {
 		why := fmt.Sprintf("an image on host %s was changed while the VM was off, and that of host %s was not. "+
-			"To use the changed one, run colod start %s --force here. To use the other one, run colod start %[3]s on host %[2]s", m.cfg.Self, hosts[0], m.cfg.Pair)
+			"To use the changed one, run colod start %s --force here. To use the other one, run colod start %[3]s on host %[2]s", m.cfg.Self, hosts[0], m.cfg.VM)
 		m.requests.refuse(a, why)
 		return true
 	}

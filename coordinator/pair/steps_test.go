@@ -20,7 +20,7 @@ func (s *story) play(lines ...string) {
 
 func trackHistory(host string, epochs ...identity.Epoch) *identity.Tracker {
 	return identity.New(identity.Options{
-		Pair: "g", Self: identity.Machine{Name: host, Installation: host}, Run: uint64(host[0]), HasDisks: true, Saved: identity.History{Epochs: epochs},
+		VM: "g", Self: identity.Machine{Name: host, Installation: host}, Run: uint64(host[0]), HasDisks: true, Saved: identity.History{Epochs: epochs},
 	})
 }
 
@@ -53,8 +53,8 @@ func TestPrimaryChoosesNoPartedHost(t *testing.T) {
 
 func TestSecondaryRefusesAPartedSource(t *testing.T) {
 	for head, want := range map[identity.Epoch]State{"1.x": Syncing, "1.y": Ready} {
-		m := New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Identity: trackHistory("a", "1.x")})
-		m.owner.Learn(witness.Record{Pair: "g", Generation: 3, Primary: "b"})
+		m := New(Config{VM: "g", Self: "a", Peers: []string{"b"}, Identity: trackHistory("a", "1.x")})
+		m.owner.Learn(witness.Record{VM: "g", Generation: 3, Primary: "b"})
 		m.toReady("")
 		m.Step(PeerUp{Peer: "b"})
 		m.Step(Received{From: "b", Msg: Prepare{Session: "s-1", Generation: 3, Identity: trackHistory("b", head).Report()}})
@@ -118,9 +118,9 @@ func TestSecondaryThatClaimsWaivesNothing(t *testing.T) {
 
 // markByNamesake writes the record as another machine named a does that a person has chosen.
 func (s *story) markByNamesake() {
-	other := identity.New(identity.Options{Pair: "g", Self: identity.Machine{Name: "a", Installation: "other"}, Run: 1, HasDisks: true})
+	other := identity.New(identity.Options{VM: "g", Self: identity.Machine{Name: "a", Installation: "other"}, Run: 1, HasDisks: true})
 	other.Observe(identity.Record(s.recs[""]))
-	r := witness.Record{Pair: "g", Generation: s.recs[""].Generation + 1, Primary: "a"}
+	r := witness.Record{VM: "g", Generation: s.recs[""].Generation + 1, Primary: "a"}
 	r.Reason = other.Stamp(identity.Record(r), identity.Write{Overrules: true})
 	s.recs[""] = r
 }

@@ -423,7 +423,7 @@ func (st *syncingState) handleAsSecondary(ev Event) {
 	case Received:
 		switch msg := ev.Msg.(type) {
 		case Armed:
-			if msg.Session == m.session && msg.Record.Pair == m.cfg.Pair && msg.Record.Secondary == m.cfg.Self {
+			if msg.Session == m.session && msg.Record.VM == m.cfg.VM && msg.Record.Secondary == m.cfg.Self {
 				m.owner.Learn(msg.Record)
 				m.toProtectedSecondary()
 			}

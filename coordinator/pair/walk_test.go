@@ -24,11 +24,11 @@ func newWalker(t *testing.T, seed uint64) *walker {
 	w.n = w.hosts["a"]
 	w.hosts["c"].outside = seed%7 == 0
 	w.n.m = New(Config{
-		Pair: "g", Self: "a", Peers: []string{"b", "c"}, First: seed%3 != 0, AutoProtect: seed%5 != 0, Strict: true,
+		VM: "g", Self: "a", Peers: []string{"b", "c"}, First: seed%3 != 0, AutoProtect: seed%5 != 0, Strict: true,
 		Outside: seed%7 == 0, Fencing: seed%4 == 0, FencingRequired: seed%8 == 0, IdleInterval: 2 * time.Second, RebootCrashed: seed%2 == 0,
 	})
 	if seed%3 == 0 {
-		w.recs[""] = witness.Record{Pair: "g", Generation: 1, Primary: "b"}
+		w.recs[""] = witness.Record{VM: "g", Generation: 1, Primary: "b"}
 	}
 	return w
 }
@@ -79,7 +79,7 @@ func (w *walker) hear(a Send) {
 
 // record is written by another host.
 func (w *walker) record(primary, secondary string) {
-	w.recs[""] = witness.Record{Pair: "g", Generation: w.recs[""].Generation + 1, Primary: primary, Secondary: secondary}
+	w.recs[""] = witness.Record{VM: "g", Generation: w.recs[""].Generation + 1, Primary: primary, Secondary: secondary}
 }
 
 // other is what somebody else does: the other hosts, the world, operators.

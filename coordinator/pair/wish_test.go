@@ -26,8 +26,8 @@ type wishHost struct {
 const markedReason = "to start again after a reboot; the VM was stopped"
 
 func newWishHost(record witness.Record, first ...Event) *wishHost {
-	record.Pair = "g"
-	h := &wishHost{Machine: New(Config{Pair: "g", Self: "a", Peers: []string{"b"}, Strict: true}), record: record}
+	record.VM = "g"
+	h := &wishHost{Machine: New(Config{VM: "g", Self: "a", Peers: []string{"b"}, Strict: true}), record: record}
 	h.take(append([]Event{Start{Boot: 1}}, first...)...)
 	return h
 }

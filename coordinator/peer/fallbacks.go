@@ -24,11 +24,11 @@ const mostFallbackBytes = MaxFrame / 8
 
 // CollectFallbacks returns the fallbacks that this host sends to the others, by VM. Fallbacks that
 // do not fit into the message are shown only on this host.
-func CollectFallbacks(pairs []api.PairStatus) map[string]VMFallbacks {
+func CollectFallbacks(vms []api.PairStatus) map[string]VMFallbacks {
 	all := map[string]VMFallbacks{}
 	room := mostFallbackBytes
-	for i := range pairs {
-		p := &pairs[i]
+	for i := range vms {
+		p := &vms[i]
 		if len(p.Fallbacks) == 0 {
 			continue
 		}

@@ -20,7 +20,7 @@ func (s *Set) PassFencing(host string, command []string, run func() error) error
 // listVMsOf returns the VMs of this host, and the VMs in the given host's last description of
 // itself.
 func (s *Set) listVMsOf(host string) []string {
-	all := s.own.PairNames()
+	all := s.own.VMNames()
 	for _, p := range s.own.Applied().Pairs { // some of these VMs have no driver here
 		all = append(all, p.Name)
 	}

@@ -22,7 +22,7 @@ var ErrFrame = errors.New("bad frame")
 type frame struct {
 	Hello *hello `json:"hello,omitempty"`
 	Beat  *beat  `json:"beat,omitempty"`
-	Pair  *note  `json:"pair,omitempty"`
+	VM    *note  `json:"pair,omitempty"`
 }
 
 // hello is the first frame in each direction.
@@ -109,14 +109,14 @@ func decodeFrame(b []byte) (*frame, error) {
 	if f.Beat != nil {
 		parts++
 	}
-	if f.Pair != nil {
+	if f.VM != nil {
 		parts++
-		hasName := f.Pair.Name != "" && len(f.Pair.Name) <= maxName
-		hasKind := f.Pair.Kind != "" && len(f.Pair.Kind) <= maxName
-		if !hasName || !hasKind || len(f.Pair.Body) == 0 {
+		hasName := f.VM.Name != "" && len(f.VM.Name) <= maxName
+		hasKind := f.VM.Kind != "" && len(f.VM.Kind) <= maxName
+		if !hasName || !hasKind || len(f.VM.Body) == 0 {
 			return nil, fmt.Errorf("%w: message without name, kind or body, or too long ones", ErrFrame)
 		}
-		f.Pair.Body = bytes.Clone(f.Pair.Body)
+		f.VM.Body = bytes.Clone(f.VM.Body)
 	}
 	if parts != 1 {
 		return nil, fmt.Errorf("%w: %d parts, not one", ErrFrame, parts)

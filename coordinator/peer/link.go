@@ -59,7 +59,7 @@ type LinkOptions struct {
 	// VM, or of HostItself. Up and Down never overlap, and the later call is valid.
 	Up      func()
 	Down    func(reason string)
-	Message func(pair, kind string, body []byte)
+	Message func(vm, kind string, body []byte)
 }
 
 // HostItself takes the place of a VM's name in messages that are about the hosts. No VM has this
@@ -236,7 +236,7 @@ func (l *Link) PeerVersion() string {
 
 // Send queues a message of a VM's pair machine. Without a connection the message is dropped. That
 // is safe because the pair machines send each other their state again at every new connection.
-func (l *Link) Send(pair, kind string, body any) {
+func (l *Link) Send(vm, kind string, body any) {
 	b, err := json.Marshal(body)
 	if err != nil {
 		l.o.Log.Error().Err(err).Str("kind", kind).Msg("cannot encode a message")
@@ -246,7 +246,7 @@ func (l *Link) Send(pair, kind string, body any) {
 	c := l.conn
 	l.mu.Unlock()
 	if c != nil {
-		c.send(&frame{Pair: &note{Name: pair, Kind: kind, Body: b}})
+		c.send(&frame{VM: &note{Name: vm, Kind: kind, Body: b}})
 	}
 }
 
@@ -577,8 +577,8 @@ func (l *Link) read(c *linkConn, r *bufio.Reader, buf []byte) error {
 					l.rtt.Store(rtt)
 				}
 			}
-		case f.Pair != nil:
-			l.o.Message(f.Pair.Name, f.Pair.Kind, f.Pair.Body)
+		case f.VM != nil:
+			l.o.Message(f.VM.Name, f.VM.Kind, f.VM.Body)
 		default:
 			return fmt.Errorf("%w: a second hello", ErrFrame)
 		}

@@ -75,7 +75,7 @@ func FuzzPreamble(f *testing.F) {
 var frames = []*frame{
 	{Hello: &hello{Host: "a", Boot: 1 << 60, Version: "1.2"}},
 	{Beat: &beat{Seq: 9, Time: 12345, Echo: 777, Held: 5}},
-	{Pair: &note{Name: "guest1", Kind: "status", Body: json.RawMessage(`{"state":"idle"}`)}},
+	{VM: &note{Name: "guest1", Kind: "status", Body: json.RawMessage(`{"state":"idle"}`)}},
 }
 
 func TestFrames(t *testing.T) {
@@ -101,7 +101,7 @@ func TestFrames(t *testing.T) {
 	if _, _, err := readFrame(r, buf); err != io.EOF {
 		t.Errorf("at the end: %v", err)
 	}
-	if _, err := appendFrame(nil, &frame{Pair: &note{Name: "g", Kind: "k", Body: json.RawMessage(`"` + strings.Repeat("x", MaxFrame) + `"`)}}); err == nil {
+	if _, err := appendFrame(nil, &frame{VM: &note{Name: "g", Kind: "k", Body: json.RawMessage(`"` + strings.Repeat("x", MaxFrame) + `"`)}}); err == nil {
 		t.Error("a frame that is too long is written")
 	}
 }

@@ -35,8 +35,8 @@ type OwnHost interface {
 	Self() config.PairNode
 	// Applied returns the configuration with which this host runs.
 	Applied() *config.Config
-	// PairNames returns the names of the VMs that this host serves.
-	PairNames() []string
+	// VMNames returns the names of the VMs that this host serves.
+	VMNames() []string
 }
 
 // Options configure a [Set].

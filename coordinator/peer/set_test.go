@@ -60,11 +60,11 @@ func TestLostWhileLearned(t *testing.T) {
 // sent.
 func TestFallbacksFitIntoFacts(t *testing.T) {
 	t.Parallel()
-	pairs := []api.PairStatus{{Pair: "long", Fallbacks: []fallback.Fallback{{Cause: strings.Repeat("x", 1<<20)}}}}
+	vms := []api.PairStatus{{Pair: "long", Fallbacks: []fallback.Fallback{{Cause: strings.Repeat("x", 1<<20)}}}}
 	for i := range 500 {
-		pairs = append(pairs, api.PairStatus{Pair: fmt.Sprint("vm", i), Fallbacks: []fallback.Fallback{{Fix: fallback.PrimaryMemory.Fix}}})
+		vms = append(vms, api.PairStatus{Pair: fmt.Sprint("vm", i), Fallbacks: []fallback.Fallback{{Fix: fallback.PrimaryMemory.Fix}}})
 	}
-	sent := CollectFallbacks(pairs)
+	sent := CollectFallbacks(vms)
 	if text, err := json.Marshal(sent); err != nil || len(text) > mostFallbackBytes+1 || len(sent) < 20 {
 		t.Errorf("%d VMs in %d bytes: %v", len(sent), len(text), err)
 	}

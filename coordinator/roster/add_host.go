@@ -109,11 +109,11 @@ func (r *Roster) joinVMs(ctx context.Context) {
 func (r *Roster) mayBeTakenBack(ctx context.Context, d site.Description, record witness.Record) bool {
 	// A VM that was shut down, or has a secondary, has started. A VM from a file has no such
 	// command.
-	if record.Ended || record.Secondary != "" || !d.IsWrittenBy(record.Primary, record.Pair) {
+	if record.Ended || record.Secondary != "" || !d.IsWrittenBy(record.Primary, record.VM) {
 		return false
 	}
 	// Otherwise ask the primary's host. Held has no generation for a VM that has not started there.
-	return r.exchangeWith(ctx, []string{record.Primary}, site.Exchange{ListsHeld: true})[0].Held[record.Pair] == 0
+	return r.exchangeWith(ctx, []string{record.Primary}, site.Exchange{ListsHeld: true})[0].Held[record.VM] == 0
 }
 
 // joinVM makes this host's entry of one VM from the primary's entry, checks it, and writes it into

@@ -62,7 +62,7 @@ func (r *Roster) fetchSpec(ctx context.Context, host, vm string) (spec registry.
 	if err == nil && resp.StatusCode == http.StatusOK {
 		err = json.Unmarshal(b, &spec)
 	}
-	if err != nil || resp.StatusCode != http.StatusOK || spec.Pair != vm {
+	if err != nil || resp.StatusCode != http.StatusOK || spec.VM != vm {
 		return registry.Spec{}, fmt.Errorf("host %s has no description of VM %s: %s, %v", host, vm, resp.Status, err)
 	}
 	return spec, nil

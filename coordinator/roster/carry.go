@@ -76,7 +76,7 @@ func (r *Roster) listCandidateVMs() map[string][]string {
 		}
 		// Without a driver, only a spare can get a copy. It takes neither the VM of colod trial nor
 		// a VM of its own configuration.
-		return r.cfg.Spare.Bridge != "" && !trial.Is(name) && findPair(r.applied.Load().Pairs, name) == nil
+		return r.cfg.Spare.Bridge != "" && !trial.Is(name) && findVM(r.applied.Load().Pairs, name) == nil
 	}
 	for _, host := range slices.Sorted(slices.Values(peers)) {
 		if peer := r.peers.Peer(host); peer != nil {
@@ -116,7 +116,7 @@ func (r *Roster) fetchDemand(name string, hosts []string) (found *carry.Demand) 
 		demand, err := carry.FetchDemand(ctx, r.peers.API(host), name)
 		cancel()
 		switch {
-		case err != nil || demand.Spec.Pair != name:
+		case err != nil || demand.Spec.VM != name:
 			r.log.Debug().Err(cmp.Or(err, errors.New("it describes another VM"))).Str("pair", name).Str("peer", host).Msg("the host does not say what the VM needs")
 		case demand.IsPrimary:
 			return demand

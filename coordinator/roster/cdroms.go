@@ -18,7 +18,7 @@ import (
 // IsNextCD reports whether a VM gets this CD image at its next start.
 func (r *Roster) IsNextCD(name, path string) bool {
 	h, own := r.site.Look()
-	_, next, err := r.resolvePair(h, own.Description, name)
+	_, next, err := r.resolveVM(h, own.Description, name)
 	return err == nil && next != nil && slices.Contains(next.CDROMs, path)
 }
 
@@ -54,14 +54,14 @@ func (r *Roster) listHostsOf(p *config.Pair) []string {
 // removeFetchedCDs deletes the CD images that a spare has fetched and that belong to one VM alone,
 // when that VM continues without the spare. A later deletion of the VM would not reach this host,
 // and a new VM with the same name would boot with the keys on the old CD.
-func (r *Roster) removeFetchedCDs(g *takenPair) (err error) {
+func (r *Roster) removeFetchedCDs(g *takenVM) (err error) {
 	if g == nil || len(g.OwnCDs) == 0 {
 		return nil
 	}
 	_, own := r.site.Look()
 	// Keep the images if the VM has left the site, or if this host has become one of the VM's
 	// hosts.
-	if len(own.Description.ListHosts(g.Spec.Pair)) == 0 || slices.Contains(own.Description.ListHosts(g.Spec.Pair), r.cfg.Node) {
+	if len(own.Description.ListHosts(g.Spec.VM)) == 0 || slices.Contains(own.Description.ListHosts(g.Spec.VM), r.cfg.Node) {
 		return nil
 	}
 	for _, path := range g.OwnCDs {

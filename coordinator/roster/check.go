@@ -27,12 +27,12 @@ import (
 // although the VM does not list it. Such a VM is "taken", and its entry comes from another host
 // (spare.go).
 
-// trySite returns why this host could not run the VM q.Pair with the unconfirmed description q.Try.
-// If q.Pair is "", it checks the keys of the whole site. It puts its warnings into host, and also
+// trySite returns why this host could not run the VM q.VM with the unconfirmed description q.Try.
+// If q.VM is "", it checks the keys of the whole site. It puts its warnings into host, and also
 // the reason why the VM would need a new secondary.
 func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHost) (err error) {
 	h, own := r.site.Look()
-	if q.Pair == "" {
+	if q.VM == "" {
 		after := h.Resolve(q.Try)
 		if err = after.Problems[""]; err == nil {
 			host.Warnings, err = splitProblems(preflight.CheckSite(h.Resolve(own.Description).Config, after.Config))
@@ -41,8 +41,8 @@ func (r *Roster) trySite(ctx context.Context, q site.Exchange, host *api.SiteHos
 	}
 	// running and now are the entries for the running VM, without and with the change. was and next
 	// are the entries for its next start, without and with the change.
-	running, was, _ := r.resolvePair(h, own.Description, q.Pair)
-	now, next, err := r.resolvePair(h, q.Try, q.Pair)
+	running, was, _ := r.resolveVM(h, own.Description, q.VM)
+	now, next, err := r.resolveVM(h, q.Try, q.VM)
 	if err != nil || was == nil || next == nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (r *Roster) tryFile(ctx context.Context, before, after *site.View) (warning
 	}
 	for i := range after.Config.Pairs {
 		p := &after.Config.Pairs[i]
-		was := cmp.Or(before.Next[p.Name], findPair(before.Config.Pairs, p.Name))
+		was := cmp.Or(before.Next[p.Name], findVM(before.Config.Pairs, p.Name))
 		for _, problem := range r.checkEntry(ctx, was, cmp.Or(after.Next[p.Name], p), false) {
 			if !problem.Warning && was != nil {
 				return nil, fmt.Errorf("%s: nothing was changed: host %s: %w", p.Name, r.cfg.Node, problem)
@@ -106,7 +106,7 @@ func (r *Roster) CheckRestart(ctx context.Context, name string) error {
 		return err
 	}
 	h, own := r.site.Look()
-	_, next, err := r.resolvePair(h, own.Description, name)
+	_, next, err := r.resolveVM(h, own.Description, name)
 	// Settings that do not fit this host prevent the restart only if some are pending.
 	if _, waiting := own.Description.HasSettings(name); !waiting {
 		err = nil
@@ -176,12 +176,12 @@ func splitProblems(problems []preflight.Problem) (warnings []string, fault error
 	return warnings, preflight.FindFault(problems)
 }
 
-// resolvePair returns the entry with which this host would run a VM now, and the entry for the VM's
+// resolveVM returns the entry with which this host would run a VM now, and the entry for the VM's
 // next start. Both are nil if this host does not serve the VM. err says which settings do not fit
 // this host.
-func (r *Roster) resolvePair(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
+func (r *Roster) resolveVM(h *site.Host, d site.Description, name string) (now, next *config.Pair, err error) {
 	v, _ := r.resolve(h, d)
-	p := findPair(v.Config.Pairs, name)
+	p := findVM(v.Config.Pairs, name)
 	// A spare has no entry of its own. It derives one from the entry of the host g.Spec.Host.
 	if taken, g := r.findTaken(name); p == nil && taken != nil {
 		p = h.ResolveTaken(d, g.Spec.Host, taken, r.describeCards(g), v)

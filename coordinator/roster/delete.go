@@ -100,7 +100,7 @@ func (r *Roster) saveNeeds() error {
 // listNeeds returns the files of all VMs that this host knows of: those that run, that are stopped,
 // that wait for a reload or for their next start, and removed ones whose images are still there.
 func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms []vmfiles.VM) {
-	pairs := slices.Concat(r.listServed(), r.listIdleConfigs(), h.ListEntries(d), slices.Collect(maps.Values(v.Next)))
+	configs := slices.Concat(r.listServed(), r.listIdleConfigs(), h.ListEntries(d), slices.Collect(maps.Values(v.Next)))
 	files := []*config.Config{v.Config}
 	if edited, err := config.Load(r.cfg.File); err == nil {
 		files = append(files, edited)
@@ -108,7 +108,7 @@ func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms 
 	for _, file := range files {
 		for i := range file.Pairs {
 			if p := &file.Pairs[i]; v.Removed[p.Name] == nil {
-				pairs = append(pairs, p)
+				configs = append(configs, p)
 			}
 		}
 	}
@@ -116,10 +116,10 @@ func (r *Roster) listNeeds(h *site.Host, d site.Description, v *site.View) (vms 
 		// A removed VM counts only while its images exist, because it may then be started again.
 		p = h.AddDisks(p, d.ListRemovals(r.cfg.Node)[name])
 		if slices.ContainsFunc(p.Disks, func(d config.Disk) bool { return d.Kind != string(disk.Shared) && exists(d.Path) }) {
-			pairs = append(pairs, p)
+			configs = append(configs, p)
 		}
 	}
-	for _, p := range pairs {
+	for _, p := range configs {
 		vm := vmfiles.Describe(p)
 		if !slices.ContainsFunc(vms, func(o vmfiles.VM) bool { return o.Name == vm.Name && slices.Equal(o.Files, vm.Files) }) {
 			vms = append(vms, vm)

@@ -63,7 +63,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 		}
 	}
 	others := p.Peers(r.cfg.Node)
-	tried := r.askHosts(ctx, others, site.Exchange{Pair: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
+	tried := r.askHosts(ctx, others, site.Exchange{VM: p.Name, New: string(text), NewImages: h.OwnImages(), Proves: q.Check})
 	if err := checkName(r.site.Description()); err != nil || q.Check {
 		return &api.SiteAnswer{Changed: []api.Setting{}, Hosts: tried}, err
 	}
@@ -88,7 +88,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 	if err != nil {
 		return nil, err
 	}
-	applied := r.askHosts(r.ctx, others, site.Exchange{Pair: p.Name, Apply: true})
+	applied := r.askHosts(r.ctx, others, site.Exchange{VM: p.Name, Apply: true})
 	return &api.SiteAnswer{Revision: r.site.Description().Revision(), Changed: []api.Setting{}, Hosts: applied}, nil
 }
 
@@ -107,7 +107,7 @@ func (r *Roster) serveEntry(ctx context.Context, p *config.Pair, by string) (*ap
 	if err != nil {
 		return nil, err
 	}
-	own := r.answerAsHost(site.Exchange{Pair: p.Name, Apply: true})
+	own := r.answerAsHost(site.Exchange{VM: p.Name, Apply: true})
 	r.askHosts(r.ctx, r.peers.Names(), site.Exchange{})
 	return &api.SiteAnswer{Revision: own.Revision, Changed: []api.Setting{}, Hosts: []api.SiteHost{own}}, nil
 }

@@ -77,7 +77,7 @@ func (r *Roster) awaitsApply(p *config.Pair) bool {
 		return false
 	}
 	h, own := r.site.Look()
-	now, _, _ := r.resolvePair(h, own.Description, p.Name)
+	now, _, _ := r.resolveVM(h, own.Description, p.Name)
 	if now == nil {
 		return false
 	}

@@ -64,7 +64,7 @@ func TestMemberJoinsOverNoFile(t *testing.T) {
 	r, s := openHost(t)
 	image := filepath.Join(s.Dir, "h.raw")
 	must.OK(t, os.WriteFile(image, []byte("all that is left of a VM"), 0o600))
-	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "h", Generation: 1, Primary: "b"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{VM: "h", Generation: 1, Primary: "b"})
 	must.OK(t, err)
 	commit(t, r, func(_ *site.Host, c *site.Change) error {
 		c.AddHost("a")

@@ -18,9 +18,9 @@ import (
 // This file keeps the configured VMs that have no driver on this host. It retries them, reports why
 // they are not served, and refuses requests for their secondaries.
 
-// idlePair is a configured VM without a driver. Either its driver is being replaced, or colod
+// idleVM is a configured VM without a driver. Either its driver is being replaced, or colod
 // cannot make one for now, for example because a bridge is missing. The other VMs keep running.
-type idlePair struct {
+type idleVM struct {
 	cfg   *config.Pair
 	since time.Time
 	why   string
@@ -30,8 +30,8 @@ type idlePair struct {
 // beingReloaded is the reason of an idle VM for which no attempt to make a driver has failed yet.
 const beingReloaded = "its configuration is being reloaded"
 
-// retryPairs is the time between two attempts to make the driver of an idle VM.
-const retryPairs = 5 * time.Second
+// retryVMs is the time between two attempts to make the driver of an idle VM.
+const retryVMs = 5 * time.Second
 
 // openConfigured makes the drivers of the configured VMs. A VM whose driver cannot be made becomes
 // idle, and does not affect the other VMs.
@@ -48,16 +48,16 @@ func (r *Roster) openConfigured() {
 }
 
 // park adds a VM to the idle VMs. The caller holds r.mu.
-func (r *Roster) park(p *config.Pair) *idlePair {
-	idle := &idlePair{cfg: p, since: time.Now(), why: beingReloaded}
+func (r *Roster) park(p *config.Pair) *idleVM {
+	idle := &idleVM{cfg: p, since: time.Now(), why: beingReloaded}
 	r.idle = append(r.idle, idle)
 	return idle
 }
 
 // unpark removes a VM from the idle VMs, and stops reporting its failure.
-func (r *Roster) unpark(p *idlePair) {
+func (r *Roster) unpark(p *idleVM) {
 	r.mu.Lock()
-	r.idle = slices.DeleteFunc(r.idle, func(o *idlePair) bool { return o == p })
+	r.idle = slices.DeleteFunc(r.idle, func(o *idleVM) bool { return o == p })
 	r.mu.Unlock()
 	if p.end != nil {
 		p.end()
@@ -65,7 +65,7 @@ func (r *Roster) unpark(p *idlePair) {
 }
 
 // findIdle returns the idle VM with this name, or nil. The caller holds r.mu.
-func (r *Roster) findIdle(name string) *idlePair {
+func (r *Roster) findIdle(name string) *idleVM {
 	for _, p := range r.idle {
 		if p.cfg.Name == name {
 			return p
@@ -83,7 +83,7 @@ func (r *Roster) listIdleConfigs() (all []*config.Pair) {
 	return all
 }
 
-func (r *Roster) setIdleConfig(p *idlePair, cfg *config.Pair) {
+func (r *Roster) setIdleConfig(p *idleVM, cfg *config.Pair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p.cfg = cfg
@@ -91,7 +91,7 @@ func (r *Roster) setIdleConfig(p *idlePair, cfg *config.Pair) {
 
 // reportIdle logs why a VM gets no driver, if the cause is new. It also has the supervisor show the
 // VM's setup as a failed part of colod.
-func (r *Roster) reportIdle(p *idlePair, err error) {
+func (r *Roster) reportIdle(p *idleVM, err error) {
 	name, why := p.cfg.Name, termsafe.Foreign(err.Error())
 	r.mu.Lock()
 	isNew := p.why != why
@@ -101,7 +101,7 @@ func (r *Roster) reportIdle(p *idlePair, err error) {
 		r.log.Error().Err(err).Str("pair", name).Msg("colod cannot serve this VM, and tries again; other VMs run")
 	}
 	if p.end == nil {
-		p.end = r.sup.Check(supervise.PairPart(name, "setup"), time.Second, time.Second, 1, func(context.Context) error {
+		p.end = r.sup.Check(supervise.VMPart(name, "setup"), time.Second, time.Second, 1, func(context.Context) error {
 			if why := r.explainIdle(name); why != "" {
 				return errors.New(why)
 			}
@@ -120,10 +120,10 @@ func (r *Roster) explainIdle(name string) string {
 	return ""
 }
 
-// retryIdlePairs keeps trying to give each idle VM a driver, because somebody may supply what the
+// retryIdleVMs keeps trying to give each idle VM a driver, because somebody may supply what the
 // VM lacks. It runs until the daemon ends.
-func (r *Roster) retryIdlePairs() {
-	for bounded.Sleep(r.ctx, coarse.Shorten(retryPairs)) == nil {
+func (r *Roster) retryIdleVMs() {
+	for bounded.Sleep(r.ctx, coarse.Shorten(retryVMs)) == nil {
 		r.changing.Lock()
 		r.mu.RLock()
 		left := slices.Clone(r.idle)
@@ -144,7 +144,7 @@ func (r *Roster) retryIdlePairs() {
 
 // serve makes the driver of an idle VM. The driver first gets the newest status of the VM from each
 // connected host.
-func (r *Roster) serve(p *idlePair, boot uint64) error {
+func (r *Roster) serve(p *idleVM, boot uint64) error {
 	d, err := r.daemon.NewDriver(p.cfg, boot)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 	r.peers.WithStatuses(p.cfg.Name, func(statuses map[string][]byte) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.idle = slices.DeleteFunc(r.idle, func(o *idlePair) bool { return o == p })
+		r.idle = slices.DeleteFunc(r.idle, func(o *idleVM) bool { return o == p })
 		for from, body := range statuses { // before any newer status
 			d.Message(from, pair.Status{}.Kind(), body)
 			heard = append(heard, from)
@@ -177,9 +177,9 @@ func (r *Roster) serve(p *idlePair, boot uint64) error {
 // ListIdleStatuses returns the statuses of the VMs without a driver.
 func (r *Roster) ListIdleStatuses() (all []api.PairStatus) {
 	r.mu.RLock()
-	var idle []idlePair
+	var idle []idleVM
 	for _, p := range r.idle {
-		idle = append(idle, idlePair{cfg: p.cfg, since: p.since, why: p.why})
+		idle = append(idle, idleVM{cfg: p.cfg, since: p.since, why: p.why})
 	}
 	r.mu.RUnlock()
 	for _, p := range idle {

@@ -29,7 +29,7 @@ func TestOldRemovalDeletesNothing(t *testing.T) {
 	old, err := os.ReadFile(site.StateFile(r.cfg))
 	must.OK(t, err)
 	change(func(c *site.Change) error { c.LiftRemoval("a", "g"); return nil })
-	_, err = r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a", Ended: true, Reason: "deleted by an operator"})
+	_, err = r.arb.Swap(t.Context(), witness.Record{}, witness.Record{VM: "g", Generation: 1, Primary: "a", Ended: true, Reason: "deleted by an operator"})
 	must.OK(t, err)
 
 	must.OK(t, os.WriteFile(site.StateFile(r.cfg), old, 0o600))

@@ -35,9 +35,9 @@ func (r *Roster) ExplainStartOrder(p *config.Pair) string {
 	// A VM without start.order starts after all VMs that have one.
 	rank := func(p *config.Pair) int { return cmp.Or(p.Start.Order, math.MaxInt) }
 	var earlier []*config.Pair
-	limit, pairs := OrderPatience, r.Applied().Pairs
-	for i := range pairs {
-		if o := &pairs[i]; o.Name != p.Name && rank(o) < rank(p) {
+	limit, vms := OrderPatience, r.Applied().Pairs
+	for i := range vms {
+		if o := &vms[i]; o.Name != p.Name && rank(o) < rank(p) {
 			earlier, limit = append(earlier, o), limit+o.Start.Delay.D()
 		}
 	}

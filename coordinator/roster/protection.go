@@ -16,7 +16,7 @@ func (r *Roster) explainLoss(old, next *config.Pair, shared bool) string {
 	if old == nil || next == nil || len(listChangedKeys(old, next)) == 0 {
 		return ""
 	}
-	st, _ := r.daemon.PairStatus(old.Name)
+	st, _ := r.daemon.VMStatus(old.Name)
 	hasCopy := st.Protected() || st.State == pair.Syncing.String()
 	peerIsProtected := st.Peer.State == pair.Protected.String() || st.Peer.State == pair.Checkpointing.String()
 	// There is a secondary to lose if this host's status shows one. A change that reaches the other

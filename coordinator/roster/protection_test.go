@@ -11,7 +11,7 @@ import (
 // pausedPrimary is host a with a paused VM, whose secondary is on b.
 type pausedPrimary struct{ Daemon }
 
-func (pausedPrimary) PairStatus(name string) (api.PairStatus, bool) {
+func (pausedPrimary) VMStatus(name string) (api.PairStatus, bool) {
 	return api.PairStatus{Pair: name, State: "protected", Role: "speaker", Speaker: "a", Standby: "b", Paused: true, VM: &api.VMStatus{}}, true
 }
 

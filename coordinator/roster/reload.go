@@ -77,7 +77,7 @@ func (r *Roster) Reload(by string) (api.ReloadAnswer, error) {
 	h, own = r.site.Look()
 	after, _ := r.resolve(h, own.Description)
 	for i, p := range after.Config.Pairs {
-		losses[p.Name] = r.explainLoss(findPair(r.applied.Load().Pairs, p.Name), &after.Config.Pairs[i], slices.Contains(touched, p.Name))
+		losses[p.Name] = r.explainLoss(findVM(r.applied.Load().Pairs, p.Name), &after.Config.Pairs[i], slices.Contains(touched, p.Name))
 	}
 	others.Go(func() { r.askHosts(r.ctx, r.peers.Names(), site.Exchange{Apply: shared}) })
 	r.forgetFailures(file)
@@ -116,7 +116,7 @@ func (r *Roster) tryReload(edit site.Edit) (touched []string, warnings []string,
 	for _, name := range touched {
 		var hosts []api.SiteHost
 		if err = h.CheckResult(draft, name); err == nil {
-			hosts = r.askHosts(r.ctx, r.peers.Names(), site.Exchange{Pair: name, Try: draft.Description})
+			hosts = r.askHosts(r.ctx, r.peers.Names(), site.Exchange{VM: name, Try: draft.Description})
 			err = findRefusal(hosts)
 		}
 		if err != nil {
@@ -163,16 +163,16 @@ func (r *Roster) applyLocked(patience time.Duration) (changes []api.ConfigChange
 	}
 	r.platform.AddPrivateFiles(v.Config)
 	r.patience = patience
-	changes = slices.Concat(r.reloadPairs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadHost(v), heldBack)
+	changes = slices.Concat(r.reloadVMs(v.Config), r.reloadTaken(h, own.Description, v), r.cleanRemoved(h, own.Description, v), r.reloadHost(v), heldBack)
 	r.deleteReports(own.Description)
 	r.forgetRemoved()
 	served := r.applied.Load().Pairs
-	v.Inherited = slices.DeleteFunc(v.Inherited, func(name string) bool { return findPair(served, name) == nil })
+	v.Inherited = slices.DeleteFunc(v.Inherited, func(name string) bool { return findVM(served, name) == nil })
 	if err := r.site.NoteInherited(v.Inherited); err != nil {
 		v.Problems[""], v.Inherited = err, nil
 	}
 	for _, c := range v.Conflicts {
-		changes = append(changes, api.ConfigChange{Pair: c.Pair, Kind: api.ConfigConflict, Keys: []string{c.Key}, Reason: c.Text})
+		changes = append(changes, api.ConfigChange{Pair: c.VM, Kind: api.ConfigConflict, Keys: []string{c.Key}, Reason: c.Text})
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.Problems)) {
 		changes = append(changes, api.ConfigChange{Pair: name, Kind: api.ConfigConflict, Reason: v.Problems[name].Error()})
@@ -241,13 +241,13 @@ func noteOutcome(c api.ConfigChange, err error) api.ConfigChange {
 	return c
 }
 
-// reloadPairs removes, adds and changes drivers until they match the entries of file. It removes
+// reloadVMs removes, adds and changes drivers until they match the entries of file. It removes
 // VMs first, because a new VM may use their taps.
-func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
+func (r *Roster) reloadVMs(file *config.Config) (changes []api.ConfigChange) {
 	running := r.applied.Load().Pairs
 	for i := range running {
-		if p := &running[i]; findPair(file.Pairs, p.Name) == nil {
-			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, r.removePair(p)))
+		if p := &running[i]; findVM(file.Pairs, p.Name) == nil {
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigRemoved}, r.removeVM(p)))
 		}
 	}
 	for i := range file.Pairs {
@@ -255,23 +255,23 @@ func (r *Roster) reloadPairs(file *config.Config) (changes []api.ConfigChange) {
 		if reflect.DeepEqual(p.Fencing, file.Fencing) {
 			p.Fencing = r.cfg.Fencing // the host's own fencing changes only with a restart
 		}
-		if old := findPair(running, p.Name); old == nil {
-			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, r.addPair(p)))
+		if old := findVM(running, p.Name); old == nil {
+			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigAdded}, r.addVM(p)))
 		} else if keys := listChangedKeys(old, p); len(keys) > 0 {
-			err := r.changePair(old, p)
+			err := r.changeVM(old, p)
 			if err == nil {
 				r.setApplied(p.Name, p)
 			}
 			changes = append(changes, noteOutcome(api.ConfigChange{Pair: p.Name, Kind: api.ConfigChanged, Keys: keys}, err))
 		}
 	}
-	r.sortPairs(file.Pairs)
+	r.sortVMs(file.Pairs)
 	return changes
 }
 
 // reloadTaken applies the site's settings to the VMs that this host serves as a spare.
 func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (changes []api.ConfigChange) {
-	for _, name := range r.PairNames() {
+	for _, name := range r.VMNames() {
 		old, g := r.findTaken(name)
 		// A removed VM has lost its settings, but needs no new driver for that.
 		if old == nil || len(d.ListHosts(name)) == 0 {
@@ -281,7 +281,7 @@ func (r *Roster) reloadTaken(h *site.Host, d site.Description, v *site.View) (ch
 		p := &entry
 		changes = append(changes, keepSizes(p, r.cfg.StateDir)...)
 		if keys := listChangedKeys(old, p); len(keys) > 0 {
-			err := r.changePair(old, p)
+			err := r.changeVM(old, p)
 			if err == nil {
 				err = r.keepTaken(p, g)
 			}
@@ -308,10 +308,10 @@ func (r *Roster) findFailure(p *config.Pair) error {
 	return nil
 }
 
-// addPair serves a VM that is new in the configuration. If this host already serves the VM as a
+// addVM serves a VM that is new in the configuration. If this host already serves the VM as a
 // spare, the driver is replaced only if a running driver cannot follow the differences between the
 // entries.
-func (r *Roster) addPair(p *config.Pair) error {
+func (r *Roster) addVM(p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
@@ -322,7 +322,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 			return err
 		}
 	}
-	var idle *idlePair
+	var idle *idleVM
 	r.mu.Lock()
 	d, making := r.drivers[p.Name], r.making[p.Name]
 	if d == nil && !making {
@@ -338,7 +338,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 		if keepsCopy {
 			err = r.reconfigure(d, p)
 		} else {
-			idle, err = r.closePair(p, refusePrimary("it runs here by another host's description: run colod migrate "+p.Name))
+			idle, err = r.closeVM(p, refusePrimary("it runs here by another host's description: run colod migrate "+p.Name))
 		}
 		if err != nil {
 			return err
@@ -360,7 +360,7 @@ func (r *Roster) addPair(p *config.Pair) error {
 	return nil
 }
 
-// refusePrimary returns an allow function for closePair that refuses to close the driver of a
+// refusePrimary returns an allow function for closeVM that refuses to close the driver of a
 // primary.
 func refusePrimary(why string) func(pair.Role) error {
 	return func(role pair.Role) error {
@@ -371,9 +371,9 @@ func refusePrimary(why string) func(pair.Role) error {
 	}
 }
 
-// changePair gives a VM the entry p, with a new driver if necessary. It goes back to the entry old
+// changeVM gives a VM the entry p, with a new driver if necessary. It goes back to the entry old
 // if no driver can be made with p.
-func (r *Roster) changePair(old, p *config.Pair) error {
+func (r *Roster) changeVM(old, p *config.Pair) error {
 	if err := cmp.Or(r.findFailure(p), r.checkFit(p)); err != nil {
 		return err
 	}
@@ -388,7 +388,7 @@ func (r *Roster) changePair(old, p *config.Pair) error {
 	if r.Driver(p.Name) == nil && len(old.Cards()) == len(p.Cards()) && r.hasWorkingCards(p) {
 		present.Network, present.Networks = p.Network, p.Networks
 	}
-	idle, err := r.closePair(old, func(role pair.Role) error {
+	idle, err := r.closeVM(old, func(role pair.Role) error {
 		if role != pair.NoRole && !hasSameDevices(&present, p) {
 			return fmt.Errorf("a running VM keeps its network cards and disks: it gets the change after colod shutdown %s", p.Name)
 		}
@@ -421,7 +421,7 @@ func (r *Roster) reconfigure(d *driver.Driver, p *config.Pair) error {
 // resume a paused VM, and would end a backup or a rollback.
 func (r *Roster) checkUndisturbed(name string) error {
 	d := r.Driver(name)
-	switch st, _ := r.daemon.PairStatus(name); {
+	switch st, _ := r.daemon.VMStatus(name); {
 	case d != nil && d.ReadWish().RollsBack && findStartFailure(d) == "":
 		return errors.New("the VM is being rolled back or restored, and gets the change after that")
 	case st.Paused && st.VM != nil && st.Role == pair.Primary.String():
@@ -432,10 +432,10 @@ func (r *Roster) checkUndisturbed(name string) error {
 	return nil
 }
 
-// removePair stops serving a VM that has left the configuration. It refuses if the primary runs
+// removeVM stops serving a VM that has left the configuration. It refuses if the primary runs
 // here.
-func (r *Roster) removePair(p *config.Pair) error {
-	idle, err := r.closePair(p, refusePrimary("it runs here: end it with colod delete "+p.Name+", or move it to another host"))
+func (r *Roster) removeVM(p *config.Pair) error {
+	idle, err := r.closeVM(p, refusePrimary("it runs here: end it with colod delete "+p.Name+", or move it to another host"))
 	if err != nil {
 		return err
 	}
@@ -455,9 +455,9 @@ func (r *Roster) removePair(p *config.Pair) error {
 // it.
 var SettleWait = 10 * time.Second
 
-// closePair ends a VM's driver as the end of colod does, and makes the VM idle. The QEMU of a
+// closeVM ends a VM's driver as the end of colod does, and makes the VM idle. The QEMU of a
 // primary keeps running. allow gets this host's role, and may refuse.
-func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePair, error) {
+func (r *Roster) closeVM(p *config.Pair, allow func(pair.Role) error) (*idleVM, error) {
 	d := r.Driver(p.Name)
 	if d == nil {
 		if _, alive := qmp.RegisteredTaps(platform.VMDir(r.cfg.RunDir, p.Name)); alive {
@@ -469,7 +469,7 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 		defer r.mu.RUnlock()
 		return r.findIdle(p.Name), nil
 	}
-	if err := r.restPair(d, allow); err != nil {
+	if err := r.restVM(d, allow); err != nil {
 		return nil, err
 	}
 	r.mu.Lock()
@@ -483,9 +483,9 @@ func (r *Roster) closePair(p *config.Pair, allow func(pair.Role) error) (*idlePa
 	return idle, nil
 }
 
-// restPair brings a VM's driver to rest (see driver.Driver.RestIf), unless that could interrupt the
+// restVM brings a VM's driver to rest (see driver.Driver.RestIf), unless that could interrupt the
 // VM's service or end its last copy. It retries for r.patience while the VM is busy.
-func (r *Roster) restPair(d *driver.Driver, allow func(pair.Role) error) error {
+func (r *Roster) restVM(d *driver.Driver, allow func(pair.Role) error) error {
 	_, witnessErr := r.readRecord(r.ctx, d.Name())
 	for end := time.Now().Add(r.patience); !r.daemon.Departs(); time.Sleep(50 * time.Millisecond) {
 		err := d.RestIf(r.ctx, func(role pair.Role) error {
@@ -558,7 +558,7 @@ func hasSameDevices(a, b *config.Pair) bool {
 func (r *Roster) setApplied(name string, p *config.Pair) {
 	next := *r.applied.Load()
 	next.Pairs = slices.Clone(next.Pairs)
-	switch at := indexPair(next.Pairs, name); {
+	switch at := indexVM(next.Pairs, name); {
 	case p == nil:
 		next.Pairs = slices.Delete(next.Pairs, at, at+1)
 	case at < 0:
@@ -569,21 +569,21 @@ func (r *Roster) setApplied(name string, p *config.Pair) {
 	r.applied.Store(&next)
 }
 
-// sortPairs brings the drivers into the order of the given entries. The drivers of other VMs come
+// sortVMs brings the drivers into the order of the given entries. The drivers of other VMs come
 // last, because their index -1 is the largest uint.
-func (r *Roster) sortPairs(pairs []config.Pair) {
+func (r *Roster) sortVMs(vms []config.Pair) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	slices.SortStableFunc(r.order, func(a, b string) int { return cmp.Compare(uint(indexPair(pairs, a)), uint(indexPair(pairs, b))) })
+	slices.SortStableFunc(r.order, func(a, b string) int { return cmp.Compare(uint(indexVM(vms, a)), uint(indexVM(vms, b))) })
 }
 
-func indexPair(pairs []config.Pair, name string) int {
-	return slices.IndexFunc(pairs, func(p config.Pair) bool { return p.Name == name })
+func indexVM(vms []config.Pair, name string) int {
+	return slices.IndexFunc(vms, func(p config.Pair) bool { return p.Name == name })
 }
 
-func findPair(pairs []config.Pair, name string) *config.Pair {
-	if at := indexPair(pairs, name); at >= 0 {
-		return &pairs[at]
+func findVM(vms []config.Pair, name string) *config.Pair {
+	if at := indexVM(vms, name); at >= 0 {
+		return &vms[at]
 	}
 	return nil
 }

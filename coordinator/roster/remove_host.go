@@ -114,10 +114,10 @@ func (r *Roster) listHolders(ctx context.Context) map[string]map[string]uint64 {
 // judged.
 func (r *Roster) listHeld() map[string]uint64 {
 	held := map[string]uint64{}
-	for _, name := range r.PairNames() {
+	for _, name := range r.VMNames() {
 		d := r.Driver(name)
 		isRunning := d != nil && d.Role() == pair.Primary && d.QEMU() != nil
-		if st, ok := r.daemon.PairStatus(name); ok && (isRunning || st.State == pair.Stopped.String() && st.Loses == "") {
+		if st, ok := r.daemon.VMStatus(name); ok && (isRunning || st.State == pair.Stopped.String() && st.Loses == "") {
 			held[name] = st.Generation
 		}
 	}
@@ -129,7 +129,7 @@ func (r *Roster) listObstacles(ctx context.Context, d site.Description, host str
 	if d.IsRemoved(host) {
 		return nil, nil
 	}
-	for _, name := range d.ListPairs() {
+	for _, name := range d.ListVMs() {
 		record, err := r.readRecord(ctx, name)
 		if err != nil {
 			return nil, &site.WitnessError{Err: err}

@@ -57,7 +57,7 @@ func TestHostStaysWhileAVMDependsOnIt(t *testing.T) {
 
 func TestObstacleKeepsAHost(t *testing.T) {
 	r, _ := openHost(t)
-	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "b"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{VM: "g", Generation: 1, Primary: "b"})
 	must.OK(t, err)
 	answer, err := r.removeHost(t.Context(), &api.SiteChange{RemoveHost: "b"}, "root")
 	if err != nil || r.IsRemoved("b") || len(answer.Hosts[0].Open) != 1 {
@@ -86,7 +86,7 @@ func TestRemovedHostStartsNoVM(t *testing.T) {
 	if r.ExplainUnknownSettings(t.Context(), &r.cfg.Pairs[0], false) == "" {
 		t.Error("the driver that it has made at its start may start the VM")
 	}
-	if pairs := r.resolveAtStart().Pairs; len(pairs) > 0 {
-		t.Errorf("it serves %s after its next start", pairs[0].Name)
+	if vms := r.resolveAtStart().Pairs; len(vms) > 0 {
+		t.Errorf("it serves %s after its next start", vms[0].Name)
 	}
 }

@@ -35,10 +35,10 @@ import (
 // change of the description replaces no driver.
 type loneHost struct{ Daemon }
 
-func (loneHost) Departs() bool                            { return true }
-func (loneHost) Own() placement.Facts                     { return placement.Facts{} }
-func (loneHost) Cluster(context.Context) api.Cluster      { return api.Cluster{} }
-func (loneHost) PairStatus(string) (api.PairStatus, bool) { return api.PairStatus{}, false }
+func (loneHost) Departs() bool                          { return true }
+func (loneHost) Own() placement.Facts                   { return placement.Facts{} }
+func (loneHost) Cluster(context.Context) api.Cluster    { return api.Cluster{} }
+func (loneHost) VMStatus(string) (api.PairStatus, bool) { return api.PairStatus{}, false }
 
 // openLone opens the roster of host a, whose links to other hosts are never started.
 func openLone(t *testing.T, s *platformtest.Site) *Roster {
@@ -69,7 +69,7 @@ func makeDriverOptions(t *testing.T, r *Roster, s *platformtest.Site) driver.Opt
 	id, err := certs.Load(r.cfg.TLS.CA, r.cfg.TLS.Cert, r.cfg.TLS.Key, "a")
 	must.OK(t, err)
 	return driver.Options{
-		Pair: &r.cfg.Pairs[0], HostConfig: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Witness: r.arb, Identity: id,
+		VMConfig: &r.cfg.Pairs[0], HostConfig: r.cfg, Platform: platformtest.NewPlatform(r.cfg, s.Hosts), Witness: r.arb, Identity: id,
 		Network: noNetwork{}, Boot: 1, Log: zerolog.Nop(), Publish: func(api.Event, bool) {},
 		VMIdentity: func() *vmid.VMIdentity { return nil },
 		IsNightly:  func() bool { return false },
@@ -82,7 +82,7 @@ func makeDriverOptions(t *testing.T, r *Roster, s *platformtest.Site) driver.Opt
 func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 	s := platformtest.NewSite(t)
 	s.VMYAML = ", qemu: " + filepath.Join(s.Dir, "no-qemu")
-	s.PairYAML = "    disks: [{path: \"{dir}/g.raw\", format: raw, size: 1M}]\n    cdroms: [\"{dir}/g.iso\"]\n"
+	s.EntryYAML = "    disks: [{path: \"{dir}/g.raw\", format: raw, size: 1M}]\n    cdroms: [\"{dir}/g.iso\"]\n"
 	for _, name := range []string{"g.raw", "g.iso"} {
 		must.OK(t, os.WriteFile(filepath.Join(s.Dir, "a", name), []byte(strings.Repeat("data", 1<<18)), 0o600))
 	}
@@ -97,7 +97,7 @@ func openHost(t *testing.T) (*Roster, *platformtest.Site) {
 // openPrimary is openHost with a driver that runs a fake QEMU, unprotected.
 func openPrimary(t *testing.T) (*Roster, *driver.Driver) {
 	r, s := openHost(t)
-	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a"})
+	_, err := r.arb.Swap(t.Context(), witness.Record{}, witness.Record{VM: "g", Generation: 1, Primary: "a"})
 	must.OK(t, err)
 	d, err := driver.New(makeDriverOptions(t, r, s))
 	must.OK(t, err)
@@ -144,7 +144,7 @@ func changeAndStart(t *testing.T, r *Roster, q api.SiteChange) *config.Pair {
 
 func readEntry(t *testing.T, r *Roster) *config.Pair {
 	h, own := r.site.Look()
-	p, _, err := r.resolvePair(h, own.Description, "g")
+	p, _, err := r.resolveVM(h, own.Description, "g")
 	must.OK(t, err)
 	return p
 }

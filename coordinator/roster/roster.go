@@ -38,7 +38,7 @@ import (
 type Daemon interface {
 	// NewDriver makes the driver of the VM with the entry p. For boot, see MakeBoot.
 	NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error)
-	PairStatus(name string) (api.PairStatus, bool)
+	VMStatus(name string) (api.PairStatus, bool)
 	// Own returns what this host can offer to VMs, such as its free memory.
 	Own() placement.Facts
 	// Departs reports whether this host is being shut down.
@@ -64,7 +64,7 @@ type Roster struct {
 	ctx    context.Context // ends with the daemon
 	work   sync.WaitGroup
 
-	// Set by OpenPairs.
+	// Set by OpenVMs.
 	platform platform.Platform
 	arb      Witness
 	registry registry.Registry // nil if the witness keeps none
@@ -102,13 +102,13 @@ type Roster struct {
 	mu      sync.RWMutex
 	drivers map[string]*driver.Driver // by VM name
 	order   []string                  // the names in drivers; configured VMs come first
-	idle    []*idlePair               // configured VMs without a driver
+	idle    []*idleVM                 // configured VMs without a driver
 	making  map[string]bool           // VMs that this host is joining or leaving as a spare
 	closed  bool                      // Close was called, so no VM is joined any more
 }
 
 // Open reads this host's stored description of the site, and lays it over the host's file. No VM
-// gets a driver before OpenPairs.
+// gets a driver before OpenVMs.
 func Open(ctx context.Context, file *config.Config, daemon Daemon, log zerolog.Logger) *Roster {
 	r := &Roster{daemon: daemon, log: log, ctx: ctx, onListen: func(string) {}, drivers: map[string]*driver.Driver{}, making: map[string]bool{}}
 	r.cfg = r.openSite(file)
@@ -128,12 +128,12 @@ type Parts struct {
 }
 
 // WatchListen makes the roster call watch with the value of api.listen whenever it applies the
-// configuration. watch must not block. It must be set before OpenPairs.
+// configuration. watch must not block. It must be set before OpenVMs.
 func (r *Roster) WatchListen(watch func(address string)) { r.onListen = watch }
 
-// OpenPairs makes the drivers of the configured VMs, and of the VMs that this host served as a
+// OpenVMs makes the drivers of the configured VMs, and of the VMs that this host served as a
 // spare when colod ended. It runs before the links to the other hosts are started.
-func (r *Roster) OpenPairs(p Parts) {
+func (r *Roster) OpenVMs(p Parts) {
 	r.platform, r.arb, r.registry, r.sup, r.peers, r.boot = p.Platform, p.Witness, p.Registry, p.Supervision, p.Peers, p.Boot
 	if err := preflight.EndTrial(r.ctx, r.trialDir()); err != nil {
 		r.log.Warn().Err(err).Msg("a QEMU with which an earlier colod has tried a machine does not end")
@@ -146,7 +146,7 @@ func (r *Roster) OpenPairs(p Parts) {
 // Start starts the background jobs, which follow the site's description and retry what has failed.
 // They run until the context of Open ends.
 func (r *Roster) Start() {
-	for _, job := range []func(){r.keepSite, r.retryIdlePairs, r.retireTaken, r.watchStarts, r.watchCarrying} {
+	for _, job := range []func(){r.keepSite, r.retryIdleVMs, r.retireTaken, r.watchStarts, r.watchCarrying} {
 		r.work.Go(job)
 	}
 }
@@ -183,9 +183,9 @@ func (r *Roster) DescribeUndone(name string) string { return r.site.outcome.Load
 // Self returns this host's name and addresses, as the VMs' lists of hosts have them.
 func (r *Roster) Self() config.PairNode {
 	// r.cfg is searched too, so that the host keeps its network paths after its last VM is removed.
-	for _, pairs := range [][]config.Pair{r.applied.Load().Pairs, r.cfg.Pairs} {
-		for i := range pairs {
-			if own := pairs[i].NodeOf(r.cfg.Node); own.Name != "" {
+	for _, vms := range [][]config.Pair{r.applied.Load().Pairs, r.cfg.Pairs} {
+		for i := range vms {
+			if own := vms[i].NodeOf(r.cfg.Node); own.Name != "" {
 				return own
 			}
 		}
@@ -219,8 +219,8 @@ func (r *Roster) Driver(name string) *driver.Driver {
 	return r.drivers[name]
 }
 
-// PairNames returns the names of the VMs that have a driver.
-func (r *Roster) PairNames() []string {
+// VMNames returns the names of the VMs that have a driver.
+func (r *Roster) VMNames() []string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return slices.Clone(r.order)

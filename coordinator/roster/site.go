@@ -205,7 +205,7 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 			try = r.tryEntry
 		}
 		if err := try(r.ctx, q, &host); err != nil {
-			host.Open = []api.ConfigChange{{Pair: q.Pair, Kind: api.ConfigChanged, Reason: err.Error()}}
+			host.Open = []api.ConfigChange{{Pair: q.VM, Kind: api.ConfigChanged, Reason: err.Error()}}
 		}
 		return host
 	}
@@ -220,10 +220,10 @@ func (r *Roster) answerAsHost(q site.Exchange) api.SiteHost {
 		r.Apply(SettleWait)
 		r.changing.Lock()
 		// If there is a driver, another VM has the removed VM's name by now.
-		if c := r.site.deleted[q.Pair]; r.Driver(q.Pair) == nil {
+		if c := r.site.deleted[q.VM]; r.Driver(q.VM) == nil {
 			host.Deleted, host.Kept = c.deleted, c.kept
 		}
-		delete(r.site.deleted, q.Pair)
+		delete(r.site.deleted, q.VM)
 		r.changing.Unlock()
 	}
 	h, own := r.site.Look()
@@ -262,7 +262,7 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 	s.Hosts = r.askAllHosts(ctx, site.Exchange{})
 	_, own := r.site.Look()
 	d := own.Description
-	s.Revision, s.Pairs, s.Settings, s.Differences = d.Revision(), append([]string{}, d.ListPairs()...), d.ListSettings(), d.ListDifferences()
+	s.Revision, s.Pairs, s.Settings, s.Differences = d.Revision(), append([]string{}, d.ListVMs()...), d.ListSettings(), d.ListDifferences()
 	return s
 }
 
@@ -318,7 +318,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	if err != nil {
 		return nil, err
 	}
-	tried := r.askAllHosts(ctx, site.Exchange{Pair: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
+	tried := r.askAllHosts(ctx, site.Exchange{VM: q.Pair, Try: draft.Description, Thin: q.Thin, Fetches: true})
 	if err := cmp.Or(findRefusal(tried), findMissingCD(tried)); err != nil {
 		return nil, err
 	}
@@ -330,7 +330,7 @@ func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, a
 	}
 	_, own = r.site.Look()
 	answer.Revision = own.Description.Revision()
-	answer.Hosts = r.askAllHosts(r.ctx, site.Exchange{Pair: q.Pair, Apply: true})
+	answer.Hosts = r.askAllHosts(r.ctx, site.Exchange{VM: q.Pair, Apply: true})
 	for i := range answer.Hosts {
 		h := &answer.Hosts[i]
 		if at := slices.IndexFunc(tried, func(t api.SiteHost) bool { return t.Node == h.Node }); at >= 0 {
@@ -391,7 +391,7 @@ func (r *Roster) draftRemoval(ctx context.Context, c *site.Change, q *api.SiteCh
 	// (isAbandoned), or has added a VM that does not start (failsToStart).
 	isUnused := r.isAbandoned(c.Description, record, q.Pair) || r.failsToStart(c.Description, record, q.Pair)
 	isOver := pair.IsDeleted(record) || !q.Images && isUnused
-	if err == nil && !isOver && slices.Contains(c.ListPairs(), q.Pair) {
+	if err == nil && !isOver && slices.Contains(c.ListVMs(), q.Pair) {
 		err = fmt.Errorf("VM %s is not deleted: run colod delete %[1]s", q.Pair)
 	}
 	if err != nil {

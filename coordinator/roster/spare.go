@@ -31,9 +31,9 @@ import (
 // A spare is a host with the key spare.bridge in its file. An entry is the configuration of one VM,
 // and a driver runs one VM on this host. The message pair.Prepare is the request for a secondary.
 
-// takenPair is what a spare stores about a taken VM, for as long as it serves the VM. Spec has the
+// takenVM is what a spare stores about a taken VM, for as long as it serves the VM. Spec has the
 // entry as another host has described it, and Tap is the tap of the first network card here.
-type takenPair struct {
+type takenVM struct {
 	Spec registry.Spec `json:"spec"`
 	Tap  string        `json:"tap"`
 	// OwnCDs are the CD images that belong to this VM alone, and that this host had to fetch.
@@ -52,8 +52,8 @@ func (r *Roster) takenCopy(name string) string {
 	return filepath.Join(r.cfg.StateDir, "pairs", name, "guest")
 }
 
-func (r *Roster) writeTaken(g *takenPair) error {
-	return errors.Join(statefile.Write(r.takenFile(g.Spec.Pair), takenKind, g), statefile.Write(r.takenCopy(g.Spec.Pair), takenKind, g))
+func (r *Roster) writeTaken(g *takenVM) error {
+	return errors.Join(statefile.Write(r.takenFile(g.Spec.VM), takenKind, g), statefile.Write(r.takenCopy(g.Spec.VM), takenKind, g))
 }
 
 func (r *Roster) removeTaken(name string) error {
@@ -63,9 +63,9 @@ func (r *Roster) removeTaken(name string) error {
 // repairTaken rewrites both files of a taken VM if one of them cannot be read, or if the second
 // file is the newer one.
 func (r *Roster) repairTaken() {
-	pairs, _ := os.ReadDir(filepath.Join(r.cfg.StateDir, "pairs")) // none on a new host
-	for _, e := range pairs {
-		var first, second takenPair
+	vms, _ := os.ReadDir(filepath.Join(r.cfg.StateDir, "pairs")) // none on a new host
+	for _, e := range vms {
+		var first, second takenVM
 		errFirst, errSecond := statefile.Read(r.takenFile(e.Name()), takenKind, &first), statefile.Read(r.takenCopy(e.Name()), takenKind, &second)
 		if errSecond == nil && (errFirst != nil || second.Spec.Updated.After(first.Spec.Updated)) {
 			r.log.Warn().AnErr("read", errFirst).AnErr("write", r.writeTaken(&second)).Str("pair", e.Name()).Msg("the VM's description is restored from its second file")
@@ -120,7 +120,7 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	}
 	go func() {
 		defer r.work.Done()
-		d, err := r.joinPair(from, name)
+		d, err := r.joinAsSpare(from, name)
 		r.mu.Lock()
 		delete(r.making, name)
 		r.mu.Unlock()
@@ -135,9 +135,9 @@ func (r *Roster) HandleUnknown(from, name, kind string, body []byte) {
 	}()
 }
 
-// joinPair makes the driver of a VM that does not list this host. It fetches the VM's entry from
+// joinAsSpare makes the driver of a VM that does not list this host. It fetches the VM's entry from
 // the host that has asked for a secondary.
-func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
+func (r *Roster) joinAsSpare(from, name string) (*driver.Driver, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Arbiter.Limit())
 	defer cancel()
 	spec, err := r.fetchSpec(ctx, from, name)
@@ -149,7 +149,7 @@ func (r *Roster) joinPair(from, name string) (*driver.Driver, error) {
 
 // takeVM makes the driver of a VM from another host's entry.
 func (r *Roster) takeVM(spec registry.Spec) (*driver.Driver, error) {
-	name := spec.Pair
+	name := spec.VM
 	// admitTaken knows the taps and files of other VMs only from their drivers. So no other VM may
 	// get or lose its driver until this VM has one.
 	r.changing.Lock()
@@ -172,12 +172,12 @@ func (r *Roster) takeVM(spec registry.Spec) (*driver.Driver, error) {
 
 // admitTaken turns another host's entry of a VM into an entry for this host. It fails if the rules
 // for a spare refuse the entry. It stores nothing.
-func (r *Roster) admitTaken(spec registry.Spec) (*takenPair, *config.Pair, error) {
+func (r *Roster) admitTaken(spec registry.Spec) (*takenVM, *config.Pair, error) {
 	tap, err := r.freeTap()
 	if err != nil {
 		return nil, nil, err
 	}
-	g := &takenPair{Spec: spec, Tap: tap}
+	g := &takenVM{Spec: spec, Tap: tap}
 	p, err := r.decodeSpec(spec)
 	if err != nil {
 		return nil, nil, err
@@ -223,19 +223,19 @@ func checkVacant(p *config.Pair, stateDir string) error {
 
 // decodeSpec returns the entry as the other host has described it, with this host's fencing.
 func (r *Roster) decodeSpec(spec registry.Spec) (*config.Pair, error) {
-	p, err := config.CheckPair("description of VM "+spec.Pair+" by host "+spec.Host, spec.Config)
+	p, err := config.CheckPair("description of VM "+spec.VM+" by host "+spec.Host, spec.Config)
 	if err != nil {
 		return nil, err
 	}
-	if p.Name != spec.Pair {
-		return nil, fmt.Errorf("the description of VM %s is of VM %s", spec.Pair, p.Name)
+	if p.Name != spec.VM {
+		return nil, fmt.Errorf("the description of VM %s is of VM %s", spec.VM, p.Name)
 	}
 	p.Fencing = r.cfg.Fencing
 	return p, nil
 }
 
 // decodeTaken returns the stored entry of a taken VM, with this host's taps and bridges.
-func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
+func (r *Roster) decodeTaken(g *takenVM) (*config.Pair, error) {
 	p, err := r.decodeSpec(g.Spec)
 	if err != nil {
 		return nil, err
@@ -243,7 +243,7 @@ func (r *Roster) decodeTaken(g *takenPair) (*config.Pair, error) {
 	return r.describeCards(g).Place(p), nil
 }
 
-func (r *Roster) describeCards(g *takenPair) site.SpareCards {
+func (r *Roster) describeCards(g *takenVM) site.SpareCards {
 	return site.SpareCards{Tap: g.Tap, Bridge: r.cfg.Spare.Bridge, TheirBridge: g.Spec.SpareBridge}
 }
 
@@ -293,9 +293,9 @@ func (r *Roster) resumeTaken() {
 		if !e.Type().IsRegular() || e.Name()[0] == '.' {
 			continue
 		}
-		g := &takenPair{}
+		g := &takenVM{}
 		err := statefile.Read(r.takenFile(e.Name()), takenKind, g)
-		if err == nil && r.Driver(g.Spec.Pair) != nil {
+		if err == nil && r.Driver(g.Spec.VM) != nil {
 			err = r.removeTaken(e.Name()) // the configuration has the VM by now
 			if err == nil {
 				continue
@@ -367,22 +367,22 @@ func (r *Roster) Retire(d *driver.Driver) {
 
 // findTaken returns the present entry of a VM that this host serves as a spare, and what the host
 // has stored about it. Both are nil for any other VM.
-func (r *Roster) findTaken(name string) (*config.Pair, *takenPair) {
-	var g takenPair
-	if d := r.Driver(name); d != nil && findPair(r.applied.Load().Pairs, name) == nil && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
+func (r *Roster) findTaken(name string) (*config.Pair, *takenVM) {
+	var g takenVM
+	if d := r.Driver(name); d != nil && findVM(r.applied.Load().Pairs, name) == nil && statefile.Read(r.takenFile(name), takenKind, &g) == nil {
 		return d.Config(), &g
 	}
 	return nil, nil
 }
 
 // keepTaken stores p as the entry with which this spare now serves the VM.
-func (r *Roster) keepTaken(p *config.Pair, was *takenPair) error {
+func (r *Roster) keepTaken(p *config.Pair, was *takenVM) error {
 	text, err := config.EncodePair(p)
 	if err != nil {
 		return err
 	}
-	spec := registry.Spec{Pair: p.Name, Host: was.Spec.Host, Config: text, Updated: time.Now(), SpareBridge: was.Spec.SpareBridge}
-	return r.writeTaken(&takenPair{Spec: spec, Tap: p.Network.Tap, OwnCDs: was.OwnCDs})
+	spec := registry.Spec{VM: p.Name, Host: was.Spec.Host, Config: text, Updated: time.Now(), SpareBridge: was.Spec.SpareBridge}
+	return r.writeTaken(&takenVM{Spec: spec, Tap: p.Network.Tap, OwnCDs: was.OwnCDs})
 }
 
 // retireLocked is Retire for a caller that holds r.changing.

@@ -46,7 +46,7 @@ type slowSpare struct {
 
 func (s slowSpare) NewDriver(p *config.Pair, boot uint64) (*driver.Driver, error) {
 	time.Sleep(200 * time.Millisecond)
-	s.options.Pair, s.options.Boot = p, boot
+	s.options.VMConfig, s.options.Boot = p, boot
 	return driver.New(s.options)
 }
 
@@ -69,7 +69,7 @@ func TestVMsThatJoinTogetherGetTheirOwnTaps(t *testing.T) {
 	var joins sync.WaitGroup
 	for name, entry := range entries {
 		joins.Go(func() {
-			if _, err := r.takeVM(registry.Spec{Pair: name, Host: "b", Config: entry}); err != nil {
+			if _, err := r.takeVM(registry.Spec{VM: name, Host: "b", Config: entry}); err != nil {
 				t.Error(err)
 			}
 		})

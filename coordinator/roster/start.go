@@ -25,7 +25,7 @@ import (
 // the hosts' files. An entry is a VM's configuration with these settings.
 //
 // commitSite changes the description through the witness, and askHosts sends it to other hosts.
-// resolvePair returns the VM's entry as it is now and as it will be from the next start on. To
+// resolveVM returns the VM's entry as it is now and as it will be from the next start on. To
 // "undo" settings is to take them back because the VM cannot start with them. A note in the
 // description then says why, for the status. In an ownership record, Ended says that colod does not
 // run the VM any more.
@@ -60,7 +60,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 		}
 		depends = hasSettings
 		c.NoteUndone(name, "")
-		now, next, unfit := r.resolvePair(h, c.Description, name)
+		now, next, unfit := r.resolveVM(h, c.Description, name)
 		if now != nil && site.LacksAddedDisk(c.Description, now) {
 			return fmt.Errorf("the VM is not started without one of its disks: %w", unfit)
 		}
@@ -116,7 +116,7 @@ func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 func (r *Roster) prepareImages(name string) {
 	h, own := r.site.Look()
 	d := r.Driver(name)
-	if p, _, _ := r.resolvePair(h, own.Description, name); p != nil && d != nil && d.QEMU() == nil {
+	if p, _, _ := r.resolveVM(h, own.Description, name); p != nil && d != nil && d.QEMU() == nil {
 		if err := r.makeAddedImages(r.ctx, own.Description, p); err != nil {
 			r.log.Warn().Err(err).Str("pair", name).Msg("the VM cannot be started on this host")
 		}
@@ -127,7 +127,7 @@ func (r *Roster) prepareImages(name string) {
 // reports whether it has taken them back.
 func (r *Roster) undoUnserved(ctx context.Context, name, cause string) bool {
 	h, own := r.site.Look()
-	p, _, _ := r.resolvePair(h, own.Description, name)
+	p, _, _ := r.resolveVM(h, own.Description, name)
 	r.changing.Lock()
 	_, failed := r.site.failed[name]
 	r.changing.Unlock()
@@ -148,7 +148,7 @@ func (r *Roster) awaitDriver(ctx context.Context, name string) {
 	idle := pair.Idle.String()
 	began := time.Now()
 	_ = bounded.Poll(ctx, 10*time.Millisecond, func() (bool, error) {
-		st, ok := r.daemon.PairStatus(name)
+		st, ok := r.daemon.VMStatus(name)
 		limit := time.Second
 		if st.State == idle && st.Generation == 0 { // a start would be refused
 			limit += r.cfg.Arbiter.Limit()

@@ -40,7 +40,7 @@ func TestImagesGoOnlyWithADeletedVM(t *testing.T) {
 		if c.shared {
 			vms = []vmfiles.VM{{Name: "other", Files: []vmfiles.File{{Path: image, Raw: true}}}}
 		}
-		r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Primary: "a", Ended: c.ended, Reason: c.reason})
+		r := newRoster(t, witness.Record{VM: "g", Generation: 1, Primary: "a", Ended: c.ended, Reason: c.reason})
 		_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, vms)
 		if err != nil || exists(image) != c.stays {
 			t.Errorf("%s: the image stays: %v; %v", name, exists(image), err)
@@ -53,7 +53,7 @@ func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 	for record, off := range map[witness.Record]bool{
 		{Primary: "a"}: true, {Primary: "b", Ended: true}: true, {Primary: "a", Secondary: "b"}: false, {Primary: "b"}: false,
 	} {
-		record.Pair, record.Generation = "g", 1
+		record.VM, record.Generation = "g", 1
 		r := newRoster(t, record)
 		r.drivers = map[string]*driver.Driver{"g": {}}
 		if r.isVMOff(t.Context(), "g") != off {
@@ -65,7 +65,7 @@ func TestVMIsOffOnlyIfNoOtherHostCanRunIt(t *testing.T) {
 func TestImagesOfAServedVMStay(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "image")
 	must.OK(t, os.WriteFile(image, []byte("in use"), 0o600))
-	r := newRoster(t, witness.Record{Pair: "g", Generation: 1, Primary: "a", Ended: true, Reason: "deleted by an operator"})
+	r := newRoster(t, witness.Record{VM: "g", Generation: 1, Primary: "a", Ended: true, Reason: "deleted by an operator"})
 	r.drivers = map[string]*driver.Driver{"g": {}}
 	_, err := r.deleteImages(&config.Pair{Name: "g", Disks: []config.Disk{{Path: image, Format: "raw", Size: 1 << 20, Kind: "replicated"}}}, nil)
 	if err == nil || !exists(image) {

@@ -199,7 +199,7 @@ func (r *Roster) undo(ctx context.Context, failed *config.Pair, cause string) er
 	text := describeUndo(undoneTexts, cause)
 	var ownKeys []string
 	err := r.commitSite(ctx, site.Edit{By: site.UndoAuthor, Do: func(h *site.Host, c *site.Change) error {
-		if now, _, _ := r.resolvePair(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
+		if now, _, _ := r.resolveVM(h, c.Description, name); now == nil || !maps.Equal(m.ListChanged(now), changed) || len(now.Disks) != len(failed.Disks) {
 			return errNothingToUndo // the settings have changed since the failed start
 		}
 		ownKeys = h.Undo(c, name, changed)

@@ -205,9 +205,9 @@ func reachOfEtcdClient(t *testing.T) map[string]bool {
 	defer host.Close()
 	client, files := open("client")
 	defer client.Close()
-	record, err := host.Swap(ctx, witness.Record{}, witness.Record{Pair: "g", Generation: 1, Primary: "a"})
+	record, err := host.Swap(ctx, witness.Record{}, witness.Record{VM: "g", Generation: 1, Primary: "a"})
 	must.OK(t, err)
-	changed, refused := client.Swap(ctx, record, witness.Record{Pair: "g", Generation: 2, Primary: "b"})
+	changed, refused := client.Swap(ctx, record, witness.Record{VM: "g", Generation: 2, Primary: "b"})
 
 	// The hosts have another authority, as colod setup and the pages make it.
 	site := platformtest.NewSite(t)

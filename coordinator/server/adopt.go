@@ -12,7 +12,7 @@ import (
 // control.
 func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 	var req api.AdoptRequest
-	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
 		if err := s.checkAskedHere(r, "adopt"); err != nil {
 			return nil, err
 		}
@@ -34,7 +34,7 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return nil, err
 		}
-		if st, ok := s.daemon.PairStatus(d.Name()); ok && a.Adopted {
+		if st, ok := s.daemon.VMStatus(d.Name()); ok && a.Adopted {
 			a.Status = &st
 		}
 		return a, nil
@@ -44,12 +44,12 @@ func (s *Server) adopt(w http.ResponseWriter, r *http.Request) {
 // release answers colod release, the opposite of adopt: the VM keeps running without colod.
 func (s *Server) release(w http.ResponseWriter, r *http.Request) {
 	var req api.ReleaseRequest
-	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
 		e := api.AuditEntry{Pair: d.Name(), What: "release", Who: caller(r), Args: map[string]any{"force": req.Force}}
 		if err := s.audited(e, func(*api.AuditEntry) error { return d.Custody.Release(ctx, req) }); err != nil {
 			return nil, err
 		}
-		st, _ := s.daemon.PairStatus(d.Name())
+		st, _ := s.daemon.VMStatus(d.Name())
 		return st, nil
 	})
 }

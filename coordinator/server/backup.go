@@ -90,7 +90,7 @@ var phases = []string{api.BackupCopying, api.BackupChecking, api.BackupComplete,
 // backupProgress takes the command's report of how far its backup is.
 func (s *Server) backupProgress(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	var p api.BackupProgress
-	s.onPair(w, r, &p, func(_ context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &p, func(_ context.Context, d *driver.Driver) (any, error) {
 		if p.Disk < 0 || p.Done < 0 || p.Total < p.Done || !slices.Contains(phases, p.Phase) {
 			return nil, badRequest{fmt.Errorf("progress is not between nothing and everything, or its phase is none of %q", phases)}
 		}

@@ -26,12 +26,12 @@ const shareTimeout = 2 * time.Second
 // this host, which sends the notification.
 func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 	var o api.BackupOutcome
-	s.onPair(w, r, &o, func(ctx context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &o, func(ctx context.Context, d *driver.Driver) (any, error) {
 		if o.Node = cmp.Or(findRelay(r), s.cfg.Node); o.Time.IsZero() {
 			o.Time = time.Now()
 		}
 		d.Backups().NoteOutcome(o)
-		st, _ := s.daemon.PairStatus(d.Name())
+		st, _ := s.daemon.VMStatus(d.Name())
 		var wg sync.WaitGroup
 		for _, peer := range st.Peers {
 			if o.Error == "" && s.peers.Connected(peer.Node) {
@@ -48,14 +48,14 @@ func (s *Server) backupOutcome(w http.ResponseWriter, r *http.Request) {
 }
 
 // shareOutcome sends the outcome of a backup to another host, where noteOtherBackup takes it.
-func (s *Server) shareOutcome(ctx context.Context, host, pair string, o api.BackupOutcome) error {
+func (s *Server) shareOutcome(ctx context.Context, host, vm string, o api.BackupOutcome) error {
 	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
 	defer cancel()
 	data, err := json.Marshal(o)
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/pairs/"+url.PathEscape(pair)+"/backup/outcome", bytes.NewReader(data))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://colod/v1/pairs/"+url.PathEscape(vm)+"/backup/outcome", bytes.NewReader(data))
 	if err != nil {
 		return err
 	}

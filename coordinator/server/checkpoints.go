@@ -23,7 +23,7 @@ import (
 // ckptLine is one line of the history on disk. It holds a VM's checkpoints of about one second, so
 // that a VM with many checkpoints per second does not keep the disk busy.
 type ckptLine struct {
-	Pair string                 `json:"pair"`
+	VM   string                 `json:"pair"`
 	List []api.CheckpointRecord `json:"list"`
 }
 
@@ -60,7 +60,7 @@ func (h *ckptHistory) keep(drivers []*driver.Driver) {
 		h.next[d] = next
 		for len(list) > 0 {
 			n := min(len(list), maxCkptLine)
-			h.store.Add(ckptLine{Pair: d.Name(), List: list[:n]})
+			h.store.Add(ckptLine{VM: d.Name(), List: list[:n]})
 			list = list[n:]
 		}
 	}
@@ -70,7 +70,7 @@ func (h *ckptHistory) keep(drivers []*driver.Driver) {
 // read calls fn for a VM's records from since on, oldest first, until fn returns false. inMemory
 // returns the driver's records. These may reach further back than the records on disk, because all
 // VMs share the space there.
-func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, since time.Time, fn func(api.CheckpointRecord) bool) error {
+func (h *ckptHistory) read(vm string, inMemory func() []api.CheckpointRecord, since time.Time, fn func(api.CheckpointRecord) bool) error {
 	var newest api.CheckpointRecord // on disk
 	more := true
 	offer := func(r api.CheckpointRecord) {
@@ -79,7 +79,7 @@ func (h *ckptHistory) read(pair string, inMemory func() []api.CheckpointRecord, 
 		}
 	}
 	err := h.store.Read(func(l ckptLine) bool {
-		if l.Pair != pair || len(l.List) == 0 {
+		if l.VM != vm || len(l.List) == 0 {
 			return true
 		}
 		// Before the VM's first line on disk come the older records that only memory still has.

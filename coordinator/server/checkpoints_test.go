@@ -20,8 +20,8 @@ func TestCheckpointsOnDiskAndInMemory(t *testing.T) {
 	}
 	for _, c := range []struct{ onDisk, inMemory []api.CheckpointRecord }{{all[:4], all[2:]}, {all[:3], all[3:]}, {all[3:5], all}, {nil, all}, {all, nil}} {
 		h := openCkptHistory(t.TempDir(), zerolog.Nop())
-		h.store.Add(ckptLine{Pair: "other", List: all})
-		h.store.Add(ckptLine{Pair: "web", List: c.onDisk})
+		h.store.Add(ckptLine{VM: "other", List: all})
+		h.store.Add(ckptLine{VM: "web", List: c.onDisk})
 		var got []uint64
 		must.OK(t, h.read("web", func() []api.CheckpointRecord { return c.inMemory }, time.Time{}, func(r api.CheckpointRecord) bool {
 			got = append(got, r.N)

@@ -31,7 +31,7 @@ func (s *Server) describe(w http.ResponseWriter, r *http.Request, d *driver.Driv
 
 func (s *Server) makeSpec(d *driver.Driver) (registry.Spec, error) {
 	text, err := config.EncodePair(d.Config())
-	return registry.Spec{Pair: d.Name(), Host: s.cfg.Node, Config: text, Updated: time.Now(), SpareBridge: s.cfg.Spare.Bridge}, err
+	return registry.Spec{VM: d.Name(), Host: s.cfg.Node, Config: text, Updated: time.Now(), SpareBridge: s.cfg.Spare.Bridge}, err
 }
 
 // serveDemand tells another host what a copy of the VM would need there.

@@ -30,9 +30,9 @@ func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWr
 	register("GET"+host+"/audit", s.atHost(s.auditLog))
 	register("POST"+host+"/drain", s.atHost(s.serveEvacuation("drain")))
 	register("POST"+host+"/resume", s.atHost(s.serveEvacuation("resume")))
-	register("GET"+vm+"/reports", s.atHost(s.ofPair(s.reports)))
-	register("GET"+vm+"/checkpoints", s.atHost(s.ofPair(s.checkpoints)))
-	register("POST"+vm+"/backup", s.atHost(s.ofPair(s.startBackup)))
+	register("GET"+vm+"/reports", s.atHost(s.ofVM(s.reports)))
+	register("GET"+vm+"/checkpoints", s.atHost(s.ofVM(s.checkpoints)))
+	register("POST"+vm+"/backup", s.atHost(s.ofVM(s.startBackup)))
 }
 
 // atHost returns a handler that passes a request on to the host in its path, or calls here on that

@@ -33,7 +33,7 @@ func (s *Server) snapshot(status api.NodeStatus) metrics.Snapshot {
 		if d == nil {
 			continue
 		}
-		snap.Pairs = append(snap.Pairs, d.Sample(&st))
+		snap.VMs = append(snap.VMs, d.Sample(&st))
 		served = append(served, st)
 	}
 	snap.Peers = health.ListPeers(served)
@@ -59,7 +59,7 @@ func (s *Server) points(w http.ResponseWriter, r *http.Request) {
 	pts, ok := s.series.After(name, after)
 	if !ok {
 		if s.roster.Driver(name) == nil {
-			s.noPair(w, r)
+			s.noVM(w, r)
 			return
 		}
 		pts = []api.Point{} // colod has just started

@@ -18,18 +18,18 @@ import (
 )
 
 // This file has the handlers for the status, for the operations of a VM's pair machine (pair.Ops,
-// such as start and failover), and for operations on the whole host. It also has onPair and
+// such as start and failover), and for operations on the whole host. It also has onVM and
 // audited, on which the handlers of other files build.
 
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 	reply(w, http.StatusOK, s.judgeStatus(s.daemon.Status()))
 }
 
-// pair answers with the status of one VM.
-func (s *Server) pair(w http.ResponseWriter, r *http.Request) {
-	st, ok := s.daemon.PairStatus(r.PathValue("name"))
+// vmStatus answers with the status of one VM.
+func (s *Server) vmStatus(w http.ResponseWriter, r *http.Request) {
+	st, ok := s.daemon.VMStatus(r.PathValue("name"))
 	if !ok {
-		s.noPair(w, r)
+		s.noVM(w, r)
 		return
 	}
 	one := api.NodeStatus{Node: s.cfg.Node, Pairs: []api.PairStatus{st}, Supervision: s.sup.Status()}
@@ -79,17 +79,17 @@ func opArgs(q *api.OpRequest) map[string]any {
 	return m
 }
 
-// badRequest marks an error in the request itself, which a retry would not fix. onPair answers it
+// badRequest marks an error in the request itself, which a retry would not fix. onVM answers it
 // with 400, and other errors with 409.
 type badRequest struct{ error }
 
-// onPair answers a request about one VM. It reads the body into req, and calls do with the VM's
+// onVM answers a request about one VM. It reads the body into req, and calls do with the VM's
 // driver. The context ends with the request, or when the server stops. The result of do is the
 // response.
-func (s *Server) onPair(w http.ResponseWriter, r *http.Request, req any, do func(context.Context, *driver.Driver) (any, error)) {
+func (s *Server) onVM(w http.ResponseWriter, r *http.Request, req any, do func(context.Context, *driver.Driver) (any, error)) {
 	d := s.roster.Driver(r.PathValue("name"))
 	if d == nil {
-		s.noPair(w, r)
+		s.noVM(w, r)
 		return
 	}
 	if err := body(r, req); err != nil {
@@ -136,7 +136,7 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 		return
 	}
 	var req api.OpRequest
-	s.onPair(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &req, func(ctx context.Context, d *driver.Driver) (any, error) {
 		who := caller(r)
 		a, err := makeAsk(&req, op, d.Config(), who)
 		if err != nil {
@@ -159,7 +159,7 @@ func (s *Server) ask(w http.ResponseWriter, r *http.Request, op pair.Op) {
 			// ownership record yet.
 			s.awaitRoles(ctx, d.Name())
 		}
-		st, _ := s.daemon.PairStatus(d.Name())
+		st, _ := s.daemon.VMStatus(d.Name())
 		return st, nil
 	})
 }

@@ -52,11 +52,11 @@ func (s *Server) makeShare() api.Overview {
 // listStorage returns the size and free space of the file systems that hold state_dir and the
 // images.
 func (s *Server) listStorage() (all []api.FileSystem) {
-	var pairs []*config.Pair
+	var vms []*config.Pair
 	for _, d := range s.roster.Drivers() {
-		pairs = append(pairs, d.Config())
+		vms = append(vms, d.Config())
 	}
-	for _, f := range diskspace.List(s.cfg.StateDir, config.ListOwnImages(pairs)) {
+	for _, f := range diskspace.List(s.cfg.StateDir, config.ListOwnImages(vms)) {
 		all = append(all, api.FileSystem{Path: f.Path, Size: f.Size, Free: f.Free})
 	}
 	return all
@@ -94,8 +94,8 @@ func (s *Server) describeMachine(d *driver.Driver, st *api.PairStatus) *api.Gues
 // listLearnedIPs returns the IP addresses that the proxy has seen on one of a VM's cards.
 func (s *Server) listLearnedIPs(name string, card int) []netip.Addr {
 	snap := s.LastSnapshot()
-	for i := 0; snap != nil && i < len(snap.Pairs); i++ {
-		switch p := &snap.Pairs[i]; {
+	for i := 0; snap != nil && i < len(snap.VMs); i++ {
+		switch p := &snap.VMs[i]; {
 		case p.Status.Pair != name:
 		case card < len(p.Cards):
 			return p.Cards[card].Addresses
@@ -151,11 +151,11 @@ const countedReports = 500
 // this host does not have the VM. So the page can ask every host that a VM has used, although a
 // spare may have forgotten the VM.
 func (s *Server) serveOptionalDetails(w http.ResponseWriter, q *http.Request) {
-	if _, has := s.daemon.PairStatus(q.PathValue("name")); !has && q.URL.Query().Get("optional") == "true" {
+	if _, has := s.daemon.VMStatus(q.PathValue("name")); !has && q.URL.Query().Get("optional") == "true" {
 		reply(w, http.StatusOK, api.GuestDetails{Node: s.cfg.Node, Causes: map[string]uint64{}})
 		return
 	}
-	s.ofPair(s.serveDetails)(w, q)
+	s.ofVM(s.serveDetails)(w, q)
 }
 
 // serveDetails answers with a VM's settings, latest divergence reports and snapshots. The reports

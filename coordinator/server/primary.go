@@ -41,9 +41,9 @@ type fromHost struct{}
 func (s *Server) primaryRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	register("GET /v1/pairs/{name}/console", s.atPrimaryFor("console", s.console))
 	register("GET /v1/pairs/{name}/screen", s.atPrimaryFor("screen", s.screen))
-	register("POST /v1/pairs/{name}/exec", s.ofPair(s.routeExec))
+	register("POST /v1/pairs/{name}/exec", s.ofVM(s.routeExec))
 	register("POST /v1/pairs/{name}/wait", s.serveWait)
-	register("POST /v1/pairs/{name}/record", s.preferPrimary(s.ofPair(s.record)))
+	register("POST /v1/pairs/{name}/record", s.preferPrimary(s.ofVM(s.record)))
 	register("POST /v1/pairs/{name}/release", s.preferPrimary(s.release))
 	s.hostRoutes(register)
 	s.backupRoutes(register)
@@ -64,7 +64,7 @@ func (s *Server) atPrimary(here func(http.ResponseWriter, *http.Request, *driver
 // atPrimaryFor is atPrimary for a route that can open a session with the running VM. session is
 // its name in the audit log, "console" or "screen". It is "" for all other routes.
 func (s *Server) atPrimaryFor(session string, here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
-	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	return s.ofVM(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		rec := d.LastRecord()
 		from, isFromHost := r.Context().Value(fromHost{}).(string)
 		switch {
@@ -89,7 +89,7 @@ func (s *Server) atPrimaryFor(session string, here func(http.ResponseWriter, *ht
 // preferPrimary is atPrimary for a request that this host can also answer, if only with a refusal.
 func (s *Server) preferPrimary(here http.HandlerFunc) http.HandlerFunc {
 	there := s.atPrimary(func(w http.ResponseWriter, r *http.Request, _ *driver.Driver) { here(w, r) })
-	return s.ofPair(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
+	return s.ofVM(func(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 		// A client's request is passed on only if the primary's host is connected. Another host's
 		// request always gets the checks of atPrimary.
 		if isFromHost(r) || s.peers.Peer(d.LastRecord().Primary) != nil {
@@ -211,18 +211,18 @@ type hostConn struct {
 func (s *Server) newHostServer() *hostServer {
 	mux := new(routes)
 	s.primaryRoutes(mux.HandleFunc)
-	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofPair(s.noteOtherBackup))
+	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.ofVM(s.noteOtherBackup))
 	s.overviewRoutes(mux.HandleFunc)
 	mux.HandleFunc("GET /v1/timeline", s.serveTimeline)
-	mux.HandleFunc("GET /v1/pairs/{name}/turn", s.ofPair(s.lendTurn))
+	mux.HandleFunc("GET /v1/pairs/{name}/turn", s.ofVM(s.lendTurn))
 	mux.HandleFunc("POST /v1/witness", s.answerWitness)
 	mux.HandleFunc("POST /v1/site/exchange", s.exchangeSite)
-	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofPair(s.describe))
-	mux.HandleFunc(carry.DemandRoute, s.ofPair(s.serveDemand))
-	mux.HandleFunc(relayPrefix+vmPattern, s.ofPair(s.serveRelayed))
-	mux.HandleFunc(relayPrefix+vmPattern+"/", s.ofPair(s.serveRelayed))
-	mux.HandleFunc(carry.CDRoute, s.ofPair(s.serveCD))
-	mux.HandleFunc(carry.NextCDRoute, s.ofPair(s.serveCD))
+	mux.HandleFunc("GET /v1/pairs/{name}/description", s.ofVM(s.describe))
+	mux.HandleFunc(carry.DemandRoute, s.ofVM(s.serveDemand))
+	mux.HandleFunc(relayPrefix+vmPattern, s.ofVM(s.serveRelayed))
+	mux.HandleFunc(relayPrefix+vmPattern+"/", s.ofVM(s.serveRelayed))
+	mux.HandleFunc(carry.CDRoute, s.ofVM(s.serveCD))
+	mux.HandleFunc(carry.NextCDRoute, s.ofVM(s.serveCD))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, fmt.Sprintf("%s %s is not forwarded between hosts", r.Method, r.URL.Path))
 	})

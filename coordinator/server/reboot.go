@@ -53,7 +53,7 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request, d *driver.Drive
 		refuse(w, http.StatusConflict, fmt.Sprintf("%s %s: %v", verb, name, err))
 		return
 	}
-	st, _ := s.daemon.PairStatus(name)
+	st, _ := s.daemon.VMStatus(name)
 	st.Killed = killed
 	reply(w, http.StatusOK, st)
 }
@@ -79,7 +79,7 @@ func checkShutdown(m *pair.Machine, name string, isReboot bool) error {
 // If the VM did not shut itself down and was powered off, killed says why.
 func (s *Server) restartVM(ctx context.Context, d *driver.Driver, x restart.Wish, who api.AuditWho) (killed string, err error) {
 	name, ops := d.Name(), s.findOperations(d.Name())
-	st, _ := s.daemon.PairStatus(name)
+	st, _ := s.daemon.VMStatus(name)
 	x.Changes = len(st.Pending) > 0
 	ops.asker.Store(&who)
 	defer ops.asker.Store(nil)

@@ -69,7 +69,7 @@ func (s *Server) hasVM(name string) bool {
 	if s.roster.Driver(name) != nil {
 		return true
 	}
-	_, hasEntry := s.daemon.PairStatus(name)
+	_, hasEntry := s.daemon.VMStatus(name)
 	return hasEntry
 }
 

@@ -19,7 +19,7 @@ import (
 // backupMachine answers with what a backup contains besides the disks: the VM's description and its
 // UEFI variables.
 func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
-	s.onPair(w, r, &struct{}{}, func(_ context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &struct{}{}, func(_ context.Context, d *driver.Driver) (any, error) {
 		return d.Backups().Machine(r.PathValue("id"))
 	})
 }
@@ -28,7 +28,7 @@ func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver
 // any. It answers with a description of the VM as it is now.
 func (s *Server) checkRestore(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {
 	var req api.RestoreRequest
-	s.onPair(w, r, &req, func(_ context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &req, func(_ context.Context, d *driver.Driver) (any, error) {
 		if len(req.Disks) > 0 {
 			if err := d.Disks().CheckRestore(req); err != nil {
 				return nil, err

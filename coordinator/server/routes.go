@@ -39,7 +39,7 @@ func (s *Server) Routes() *routes {
 		}
 	}
 	mux.HandleFunc("GET /v1/status", s.status)
-	mux.HandleFunc("GET /v1/pairs/{name}", s.pair)
+	mux.HandleFunc("GET /v1/pairs/{name}", s.vmStatus)
 	mux.HandleFunc("GET /v1/cluster", s.cluster)
 	mux.HandleFunc("GET /v1/audit", s.auditLog)
 	mux.HandleFunc("POST /v1/maintenance", s.maintenance)
@@ -58,9 +58,9 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("POST /v1/trial/look", s.lookAtTrial)
 	mux.HandleFunc("POST /v1/trial/kill", s.killTrial)
 	mux.HandleFunc("POST /v1/pairs/{name}/adopt", s.adopt)
-	mux.HandleFunc("GET /v1/pairs/{name}/reports", s.ofPair(s.reports))
-	mux.HandleFunc("GET /v1/pairs/{name}/reports/stats", s.ofPair(s.reportStats))
-	mux.HandleFunc("GET /v1/pairs/{name}/reports/export", s.ofPair(s.exportReport))
+	mux.HandleFunc("GET /v1/pairs/{name}/reports", s.ofVM(s.reports))
+	mux.HandleFunc("GET /v1/pairs/{name}/reports/stats", s.ofVM(s.reportStats))
+	mux.HandleFunc("GET /v1/pairs/{name}/reports/export", s.ofVM(s.exportReport))
 	mux.HandleFunc(noteRoute, s.noteBackup)
 	mux.HandleFunc("POST /v1/pairs/{name}/backup/outcome", s.backupOutcome)
 	s.primaryRoutes(mux.HandleFunc)
@@ -68,8 +68,8 @@ func (s *Server) Routes() *routes {
 	mux.HandleFunc("GET /v1/events", s.events)
 	mux.HandleFunc("GET /v1/timeline", s.serveTimeline)
 	mux.HandleFunc("GET /v1/pairs/{name}/series", s.points)
-	mux.HandleFunc("GET /v1/pairs/{name}/checkpoints", s.ofPair(s.checkpoints))
-	mux.HandleFunc("GET /v1/pairs/{name}/crashes/{id}/{file}", s.ofPair(s.crashFile))
+	mux.HandleFunc("GET /v1/pairs/{name}/checkpoints", s.ofVM(s.checkpoints))
+	mux.HandleFunc("GET /v1/pairs/{name}/crashes/{id}/{file}", s.ofVM(s.crashFile))
 	mux.HandleFunc("GET /metrics", metrics.Handler(metrics.NewRegistry(func() metrics.Snapshot { return s.snapshot(s.judgeStatus(s.daemon.Status())) }, stateNames())).ServeHTTP)
 	web.Routes(mux.HandleFunc)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
@@ -104,25 +104,25 @@ func reply(w http.ResponseWriter, code int, v any) {
 	_ = json.NewEncoder(w).Encode(v) // a client that went away needs no answer
 }
 
-// ofPair returns a handler that calls here with the driver of the VM in the request's path. It
+// ofVM returns a handler that calls here with the driver of the VM in the request's path. It
 // refuses the request if this host has no such driver.
-func (s *Server) ofPair(here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
+func (s *Server) ofVM(here func(http.ResponseWriter, *http.Request, *driver.Driver)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if d := s.roster.Driver(r.PathValue("name")); d != nil {
 			here(w, r, d)
 			return
 		}
-		s.noPair(w, r)
+		s.noVM(w, r)
 	}
 }
 
-// noPair refuses a request about a VM for which this host has no driver.
-func (s *Server) noPair(w http.ResponseWriter, r *http.Request) {
-	if st, ok := s.daemon.PairStatus(r.PathValue("name")); ok { // the VM is known, but not served
+// noVM refuses a request about a VM for which this host has no driver.
+func (s *Server) noVM(w http.ResponseWriter, r *http.Request) {
+	if st, ok := s.daemon.VMStatus(r.PathValue("name")); ok { // the VM is known, but not served
 		refuse(w, http.StatusConflict, st.Reason)
 		return
 	}
-	refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no VM %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.roster.PairNames())))
+	refuse(w, http.StatusNotFound, fmt.Sprintf("host %s has no VM %q; it has %s", s.cfg.Node, r.PathValue("name"), termsafe.List(s.roster.VMNames())))
 }
 
 // body decodes a request's JSON into v, and refuses unknown fields. An empty body counts as {}.

@@ -40,7 +40,7 @@ import (
 // Daemon has what concerns the whole host, and so needs several of its parts.
 type Daemon interface {
 	Status() api.NodeStatus
-	PairStatus(name string) (api.PairStatus, bool)
+	VMStatus(name string) (api.PairStatus, bool)
 	Cluster(context.Context) api.Cluster
 	Stop(withVMs bool)
 	HandOver(ctx context.Context, within time.Duration) error

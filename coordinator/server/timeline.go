@@ -58,7 +58,7 @@ func (s *Server) noteBackup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if s.roster.Driver(name) == nil && s.findHostOf(r.Context(), name) == "" {
-		s.noPair(w, r)
+		s.noVM(w, r)
 		return
 	}
 	var note timeline.BackupNote

@@ -24,7 +24,7 @@ const beginWithin = 2 * time.Second
 // command may begin if the primary's host cannot be asked.
 func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 	var q hostapi.WaitRequest
-	s.onPair(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
+	s.onVM(w, r, &q, func(ctx context.Context, d *driver.Driver) (any, error) {
 		if from, isFromHost := r.Context().Value(fromHost{}).(string); isFromHost && !d.HasPart(from) {
 			return hostapi.WaitAnswer{}, nil
 		}

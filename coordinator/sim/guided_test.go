@@ -401,7 +401,7 @@ func TestTwoWitnesses(t *testing.T) {
 		a, b := w.hosts[0], w.hosts[1]
 		a.witness, b.witness, b.image = rightWitness, wrongWitness, a.image
 		if rec := records[w.seed%uint64(len(records))]; rec.Primary != "" {
-			rec.Pair, rec.Generation = "g", 3
+			rec.VM, rec.Generation = "g", 3
 			w.arb.stray = rec
 		}
 		a.start()

@@ -224,10 +224,10 @@ func (n *host) start() {
 	n.turning, n.pathAt, n.tickAt = false, 0, 0
 	n.started, n.answers = n.mono(), map[uint64]string{}
 	n.dev = &devices{n: n}
-	n.px = proxy.OpenDirect(proxy.Options{Pair: "g", Tap: tapName, Uplink: uplinkName, MAC: []byte("\x52\x54\x00\x00\x00\x0a"), Path: n.dev,
+	n.px = proxy.OpenDirect(proxy.Options{VM: "g", Tap: tapName, Uplink: uplinkName, MAC: []byte("\x52\x54\x00\x00\x00\x0a"), Path: n.dev,
 		HoldMin: 5 * time.Millisecond, HoldMax: 200 * time.Millisecond, Events: n.pathEvent, SaveAdjusted: n.saveAdjusted}, n.dev)
 	cfg := pair.Config{
-		Pair: "g", Self: n.name, First: n.name == "a", AutoProtect: true, Strict: true, Fencing: w.plan.fencing > 0, FencingRequired: w.plan.fencing > 1,
+		VM: "g", Self: n.name, First: n.name == "a", AutoProtect: true, Strict: true, Fencing: w.plan.fencing > 0, FencingRequired: w.plan.fencing > 1,
 		RebootCrashed: w.opt.Crashes, IdleInterval: time.Duration(w.plan.idle), CheckpointTimeout: 3 * time.Second, StepTimeout: 5 * time.Second,
 		SyncTimeout: 20 * time.Second, TakeoverWait: 5 * time.Second, MaxRestarts: 1000, RetryMax: 4 * time.Second,
 	}

@@ -30,7 +30,7 @@ func (n *host) openIdentity() *identity.Tracker {
 		i.installation = fmt.Sprintf("%d-%d", n.i, n.boots)
 	}
 	n.identity = identity.New(identity.Options{
-		Pair: "g", Self: identity.Machine{Name: n.name, Installation: i.installation},
+		VM: "g", Self: identity.Machine{Name: n.name, Installation: i.installation},
 		Run: uint64(n.i+1)<<32 | n.boots, HasDisks: true, Saved: i.history,
 	})
 	n.queued = n.identity.Report()

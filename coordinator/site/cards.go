@@ -31,31 +31,31 @@ func isAddedCard(identity, tap string) bool {
 }
 
 // countCommonCards returns the number of a VM's network cards, or an error if its hosts disagree.
-func countCommonCards(pair string, hosts []values) (int, error) {
+func countCommonCards(vm string, hosts []values) (int, error) {
 	count := func(v values) (n int) {
 		for n = 1; v[fmt.Sprintf("networks[%d].tap", n)] != ""; n++ {
 		}
 		return n
 	}
 	if slices.ContainsFunc(hosts, func(v values) bool { return count(v) != count(hosts[0]) }) {
-		return 0, fmt.Errorf("the hosts' files give %s different numbers of network cards: correct that first", pair)
+		return 0, fmt.Errorf("the hosts' files give %s different numbers of network cards: correct that first", vm)
 	}
-	return count(hosts[0]), checkNamed(pair)
+	return count(hosts[0]), checkNamed(vm)
 }
 
 // addCard adds a pending network card after the VM's other cards, and returns the keys that it has
 // set. given has the card's keys that the user has chosen, such as bridge.
-func (c *Change) addCard(pair string, given values, hosts []values) (keys []string, err error) {
-	number, err := countCommonCards(pair, hosts)
+func (c *Change) addCard(vm string, given values, hosts []values) (keys []string, err error) {
+	number, err := countCommonCards(vm, hosts)
 	if err != nil {
 		return nil, err
 	}
 	item := fmt.Sprintf("networks[%d]", number)
 	switch {
 	case number == config.MaxCards:
-		return nil, fmt.Errorf("%s has %d network cards, which is the most that colod supports", pair, number)
-	case c.listTargets(pair)[item+".tap"] == removedItem:
-		return nil, fmt.Errorf("the removed card %d still has its place: first run colod set %s --restart, and then colod config save and colod reload on each host", number, pair)
+		return nil, fmt.Errorf("%s has %d network cards, which is the most that colod supports", vm, number)
+	case c.listTargets(vm)[item+".tap"] == removedItem:
+		return nil, fmt.Errorf("the removed card %d still has its place: first run colod set %s --restart, and then colod config save and colod reload on each host", number, vm)
 	case given["tap"] != "":
 		return nil, errors.New("colod chooses the tap of an added card")
 	}
@@ -74,7 +74,7 @@ func (c *Change) addCard(pair string, given values, hosts []values) (keys []stri
 	}
 	maps.Copy(card, given)
 	for _, key := range sortKeys(card) {
-		c.put(pending, pair, item+"."+key, card[key])
+		c.put(pending, vm, item+"."+key, card[key])
 		keys = append(keys, item+"."+key)
 	}
 	return keys, nil
@@ -97,8 +97,8 @@ func findFreePlace(entry values) string {
 // removeCard takes the last network card from a VM at its next start.
 // It replaces hardware.LastCard by the card's number, so that a repeated request takes no other
 // card.
-func (c *Change) removeCard(pair string, card *int, hosts []values) ([]string, error) {
-	count, err := countCommonCards(pair, hosts)
+func (c *Change) removeCard(vm string, card *int, hosts []values) ([]string, error) {
+	count, err := countCommonCards(vm, hosts)
 	if err == nil && *card == hardware.LastCard {
 		*card = count - 1
 	}
@@ -107,17 +107,17 @@ func (c *Change) removeCard(pair string, card *int, hosts []values) ([]string, e
 	case err != nil:
 		return nil, err
 	case number < 0 || number >= count:
-		return nil, fmt.Errorf("%s has no network card %d: it has %d, counted from 0", pair, number, count)
+		return nil, fmt.Errorf("%s has no network card %d: it has %d, counted from 0", vm, number, count)
 	case count == 1:
-		return nil, fmt.Errorf("%s needs one network card. To cut it off, run colod set %[1]s bridge=%s", pair, hardware.TestBridge)
+		return nil, fmt.Errorf("%s needs one network card. To cut it off, run colod set %[1]s bridge=%s", vm, hardware.TestBridge)
 	case number < count-1:
 		return nil, fmt.Errorf("only the last network card can be removed, which is card %d, because settings know a card by its place", count-1)
 	}
 	identity := fmt.Sprintf("networks[%d].tap", number)
-	c.dropItem(pending, pair, identity)
-	if _, isAdded := c.get(active, pair, identity); !isAdded && !c.isInFile(pair, identity) {
+	c.dropItem(pending, vm, identity)
+	if _, isAdded := c.get(active, vm, identity); !isAdded && !c.isInFile(vm, identity) {
 		return nil, nil // the card was only pending, so no removal is needed
 	}
-	c.put(pending, pair, identity, removedItem)
+	c.put(pending, vm, identity, removedItem)
 	return []string{identity}, nil
 }

@@ -76,7 +76,7 @@ func FormatFile(path string) (text []byte, changed []string, err error) {
 		return nil, nil, err
 	}
 	for _, c := range v.Conflicts {
-		v.Problems[c.Pair] = errors.New(c.Text)
+		v.Problems[c.VM] = errors.New(c.Text)
 	}
 	for _, p := range v.Config.Pairs {
 		at := slices.IndexFunc(file.Pairs, func(o config.Pair) bool { return o.Name == p.Name })

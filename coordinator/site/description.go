@@ -128,9 +128,9 @@ func (d Description) listOwners(name *string, kinds ...string) []string {
 // ListHosts returns the hosts that have recorded an entry of a VM, and for which the VM was not
 // removed. For "", it returns the hosts that have recorded the site's keys. A host that was removed
 // from the site is never listed.
-func (d Description) ListHosts(pair string) []string {
-	return slices.DeleteFunc(d.listOwners(&pair, filed), func(host string) bool {
-		_, is := d.get(removed, host, pair)
+func (d Description) ListHosts(vm string) []string {
+	return slices.DeleteFunc(d.listOwners(&vm, filed), func(host string) bool {
+		_, is := d.get(removed, host, vm)
 		return is || d.IsRemoved(host)
 	})
 }

@@ -28,83 +28,83 @@ const removedItem = "(removed)"
 var deviceItem = lazyre.New(`^(disks|networks)\[\d{1,2}\]$`)
 
 // dropItem drops all settings of the device to which a key belongs.
-func (c *Change) dropItem(kind, pair, key string) {
+func (c *Change) dropItem(kind, vm, key string) {
 	item, _, _ := strings.Cut(key, ".")
-	for key := range c.list(kind, pair) {
+	for key := range c.list(kind, vm) {
 		if strings.HasPrefix(key, item+".") {
-			c.drop(kind, pair, key)
+			c.drop(kind, vm, key)
 		}
 	}
 }
 
 // unsetItem takes back the pending addition or removal of a device.
-func (c *Change) unsetItem(pair, item string) error {
+func (c *Change) unsetItem(vm, item string) error {
 	identity, _ := findIdentity(item)
-	if _, waits := c.get(pending, pair, identity); !waits && isDiskPath(identity) {
-		return refusef("%s is no pending disk. To take it from the VM, run colod disk remove %s --disk %s", item, pair, strings.Trim(item, "disk[]"))
+	if _, waits := c.get(pending, vm, identity); !waits && isDiskPath(identity) {
+		return refusef("%s is no pending disk. To take it from the VM, run colod disk remove %s --disk %s", item, vm, strings.Trim(item, "disk[]"))
 	} else if !waits {
-		return refusef("%s is no pending network card. To take it from the VM, run colod network remove %s", item, pair)
+		return refusef("%s is no pending network card. To take it from the VM, run colod network remove %s", item, vm)
 	}
-	c.dropItem(pending, pair, item)
+	c.dropItem(pending, vm, item)
 	return nil
 }
 
 // addDisk adds a pending disk after the VM's other disks, and returns the keys that it has set. The
 // image's name has a random part, so that it is not the name of an existing file on any host.
-func (c *Change) addDisk(pair, size string, hosts []values) ([]string, error) {
+func (c *Change) addDisk(vm, size string, hosts []values) ([]string, error) {
 	bytes, err := config.ParseSize(size)
-	if err != nil || pair == "" {
-		return nil, errors.Join(err, checkNamed(pair))
+	if err != nil || vm == "" {
+		return nil, errors.Join(err, checkNamed(vm))
 	}
-	number, err := countCommonDisks(pair, hosts)
+	number, err := countCommonDisks(vm, hosts)
 	if err != nil {
 		return nil, err
 	}
 	item := fmt.Sprintf("disks[%d]", number)
-	if c.listTargets(pair)[item+".path"] == removedItem && c.isInFile(pair, item+".path") {
+	if c.listTargets(vm)[item+".path"] == removedItem && c.isInFile(vm, item+".path") {
 		first := "run colod config save and colod reload on each host"
-		if _, waits := c.get(pending, pair, item+".path"); waits {
-			first = fmt.Sprintf("run colod set %s --restart, and then colod config save and colod reload on each host", pair)
+		if _, waits := c.get(pending, vm, item+".path"); waits {
+			first = fmt.Sprintf("run colod set %s --restart, and then colod config save and colod reload on each host", vm)
 		}
 		return nil, fmt.Errorf("the removed disk %d still has its place in colod.yaml: first %s", number, first)
 	}
-	c.put(pending, pair, item+".path", fmt.Sprintf("%s-disk%d-%s.qcow2", pair, number, strings.ToLower(rand.Text()[:6])))
-	c.put(pending, pair, item+".size", bytes.String())
+	c.put(pending, vm, item+".path", fmt.Sprintf("%s-disk%d-%s.qcow2", vm, number, strings.ToLower(rand.Text()[:6])))
+	c.put(pending, vm, item+".size", bytes.String())
 	return []string{item + ".path", item + ".size"}, nil
 }
 
 // removeDisk takes the last disk from a VM at its next start.
-func (c *Change) removeDisk(pair string, number int, hosts []values) ([]string, error) {
-	if err := checkNamed(pair); err != nil {
+func (c *Change) removeDisk(vm string, number int, hosts []values) ([]string, error) {
+	if err := checkNamed(vm); err != nil {
 		return nil, err
 	}
-	switch count, err := countCommonDisks(pair, hosts); {
+	switch count, err := countCommonDisks(vm, hosts); {
 	case err != nil:
 		return nil, err
 	case number < 0 || number >= count:
-		return nil, fmt.Errorf("%s has no disk %d: it has %d, counted from 0", pair, number, count)
+		return nil, fmt.Errorf("%s has no disk %d: it has %d, counted from 0", vm, number, count)
 	case number < count-1:
 		return nil, fmt.Errorf("only the last disk can be removed, which is disk %d, because snapshots and backups know a disk by its place", count-1)
 	}
 	item := fmt.Sprintf("disks[%d]", number)
-	c.dropItem(pending, pair, item)
-	name, added := c.get(active, pair, item+".path")
+	c.dropItem(pending, vm, item)
+	name, added := c.get(active, vm, item+".path")
 	// The disk was removed at an earlier start, or it was only pending: no active setting and no
 	// file has it.
-	if added && name.Value == removedItem || !added && !c.isInFile(pair, item+".path") {
+	if added && name.Value == removedItem || !added && !c.isInFile(vm, item+".path") {
 		return nil, nil // the VM does not have this disk now, so no removal is needed
 	}
 	// Without vm.kernel the VM boots from disk 0, unless a command has added that disk later.
 	if number == 0 && hosts[0]["vm.kernel"] == "" && !added {
-		return nil, fmt.Errorf("%s boots from disk 0, which is its only one", pair)
+		return nil, fmt.Errorf("%s boots from disk 0, which is its only one", vm)
 	}
-	c.put(pending, pair, item+".path", removedItem)
+	c.put(pending, vm, item+".path", removedItem)
 	return []string{item + ".path"}, nil
 }
 
 // isInFile reports whether any host's file lists a device. identity is the key from findIdentity.
-func (d Description) isInFile(pair, identity string) bool {
-	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool { return d.readFile(host, pair)[identity] != "" })
+func (d Description) isInFile(vm, identity string) bool {
+	return slices.ContainsFunc(d.ListHosts(vm), func(host string) bool { return d.readFile(host, vm)[identity] != "" })
 }
 
 // isRemoval reports whether a setting marks a device as removed.
@@ -143,16 +143,16 @@ func cutRemoved(p *config.Pair, settings values) (*config.Pair, values, error) {
 }
 
 // tidyRemoved drops all settings of a removed device once no file lists it.
-func (c *Change) tidyRemoved(pair string) {
-	for key, value := range c.list(active, pair) {
-		if isRemoval(key, value) && !c.isInFile(pair, key) {
-			c.dropItem(active, pair, key)
+func (c *Change) tidyRemoved(vm string) {
+	for key, value := range c.list(active, vm) {
+		if isRemoval(key, value) && !c.isInFile(vm, key) {
+			c.dropItem(active, vm, key)
 		}
 	}
 }
 
 // countCommonDisks returns the number of a VM's disks, or an error if its hosts disagree.
-func countCommonDisks(pair string, hosts []values) (int, error) {
+func countCommonDisks(vm string, hosts []values) (int, error) {
 	count := func(v values) (n int) {
 		for key := range v {
 			if isDiskPath(key) {
@@ -162,7 +162,7 @@ func countCommonDisks(pair string, hosts []values) (int, error) {
 		return n
 	}
 	if slices.ContainsFunc(hosts, func(v values) bool { return count(v) != count(hosts[0]) }) {
-		return 0, fmt.Errorf("the hosts' files give %s different numbers of disks: correct that first", pair)
+		return 0, fmt.Errorf("the hosts' files give %s different numbers of disks: correct that first", vm)
 	}
 	return count(hosts[0]), nil
 }

@@ -6,9 +6,9 @@ import "colod/coordinator/config"
 // host needs the entries of other hosts to know which files are in use: hosts may share storage,
 // and a spare keeps the images of a VM that it does not serve at present.
 func (h *Host) ListEntries(d Description) (all []*config.Pair) {
-	for _, name := range d.ListPairs() {
+	for _, name := range d.ListVMs() {
 		for _, host := range d.ListHosts(name) {
-			if p := d.readPair(host, name); p != nil {
+			if p := d.readVM(host, name); p != nil {
 				// Ignore settings that do not fit.
 				p, _ = layOver(p, d.listTargets(name), h.imagesDir())
 				all = append(all, p)

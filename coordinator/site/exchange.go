@@ -9,8 +9,8 @@ import "colod/coordinator/api"
 // sender's description. The other fields ask the receiver to do something more.
 type Exchange struct {
 	Shared
-	Pair string `json:"pair,omitempty"`
-	// Try asks whether the receiver could run the VM that the field Pair names with this draft of
+	VM string `json:"pair,omitempty"`
+	// Try asks whether the receiver could run the VM that the field VM names with this draft of
 	// the description. The receiver does not keep the draft.
 	Try Description `json:"try,omitempty"`
 	// Fetches says that the receiver may lack CD images of Try, because it can get them from

@@ -55,14 +55,14 @@ type Host struct {
 	HasBridge func(name string) bool
 	// ListsOnDisk reports whether the file on the disk may have a VM's entry. It may have been
 	// edited since File was read, as by colod config save.
-	ListsOnDisk func(pair string) bool
+	ListsOnDisk func(vm string) bool
 }
 
 // Conflict is a key that was edited in a host's file although the site has a setting for it. The
 // edit is not used.
 type Conflict struct {
-	Pair, Key string
-	Text      string // both values, and how to decide
+	VM, Key string
+	Text    string // both values, and how to decide
 }
 
 // listHostValues returns what the file says of the site's keys. For a key that names a file, the
@@ -88,14 +88,14 @@ type edits struct {
 
 // findEdits compares now, the file's present values of a VM, with what the file said last. It sorts
 // the edited keys by what the edit means for the site's settings.
-func (h *Host) findEdits(d Description, pair string, now values) edits {
+func (h *Host) findEdits(d Description, vm string, now values) edits {
 	e := edits{now: now}
 	// If the recorded entry did not come from this host's file, a difference is no edit.
-	if h.Sources[pair] != FromFile {
+	if h.Sources[vm] != FromFile {
 		return e
 	}
-	e.was = d.readFile(h.File.Node, pair)
-	targets, actives := d.listTargets(pair), d.list(active, pair)
+	e.was = d.readFile(h.File.Node, vm)
+	targets, actives := d.listTargets(vm), d.list(active, vm)
 	for _, key := range sortKeys(now) {
 		was, wasInFile := e.was[key]
 		target, hasTarget := targets[key]
@@ -104,7 +104,7 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 		// identity is the key that tells a disk or card from the others: its path or its tap. If
 		// its value is unchanged, key still belongs to the same device. For a key of no device,
 		// identity is "", and the two values are always equal.
-		switch r := ruleOf(pair, key); {
+		switch r := ruleOf(vm, key); {
 		case e.was == nil || wasInFile && was == now[key]: // not edited
 		case hasTarget && agrees(key, now[key], target): // the file now has the setting's value
 			// The key changes the VM's machine, and its setting is only pending. So the running VM
@@ -115,13 +115,13 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 			}
 		case hasActive && agrees(key, now[key], current):
 			// colod config save has written the present setting, while another value is pending.
-		case hasTarget && wasInFile && (was == target || d.isUndo(pair, key)) && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
+		case hasTarget && wasInFile && (was == target || d.isUndo(vm, key)) && r&(local|perHost) == 0 && e.was[identity] == now[identity]:
 			// The file had the setting's value, or an undo has made the setting. The key is common
 			// to all hosts, and still belongs to the same device.
 			e.followers = append(e.followers, key)
 		case hasTarget:
 			// The edit and the setting disagree, and colod cannot know which of them is wanted.
-			e.conflicts = append(e.conflicts, h.explainConflict(d, pair, key, now[key]))
+			e.conflicts = append(e.conflicts, h.explainConflict(d, vm, key, now[key]))
 		case wasInFile && e.was[identity] == now[identity]:
 			// The key has no setting. The keys of a new or replaced device match no case, so such
 			// an edit stays in this host's file.
@@ -145,7 +145,7 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 		replacesDevice := !added && e.was != nil && e.was[identity] != now[identity]
 		if (movesAddedDisk || replacesDevice) &&
 			!slices.ContainsFunc(e.conflicts, func(c Conflict) bool { return c.Key == identity }) {
-			e.conflicts = append(e.conflicts, Conflict{pair, identity, fmt.Sprintf(
+			e.conflicts = append(e.conflicts, Conflict{vm, identity, fmt.Sprintf(
 				"the file has other disks or network cards than before, and the site has the setting %s: undo the edit, run colod config save on all hosts, and edit again", key)})
 		}
 	}
@@ -153,18 +153,18 @@ func (h *Host) findEdits(d Description, pair string, now values) edits {
 }
 
 // explainConflict describes the conflict between a key's value in the file and its setting.
-func (h *Host) explainConflict(d Description, pair, key, file string) Conflict {
-	e, ok := d.get(pending, pair, key)
+func (h *Host) explainConflict(d Description, vm, key, file string) Conflict {
+	e, ok := d.get(pending, vm, key)
 	if !ok {
-		e, _ = d.get(active, pair, key)
+		e, _ = d.get(active, vm, key)
 	}
-	cure := fmt.Sprintf("undo the edit, or use the file's value: colod set %s --unset %s", pair, key)
+	cure := fmt.Sprintf("undo the edit, or use the file's value: colod set %s --unset %s", vm, key)
 	if isDiskPath(key) {
 		cure = "undo the edit, run colod config save on all hosts, and edit again"
 	}
 	// ReplaceAll removes the second space that an empty VM name leaves in the command.
-	return Conflict{pair, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on host %s at %s: %s", key, FormatValue(pair, key, file), cmp.Or(e.By, "colod"),
-		FormatValue(pair, key, e.Value), e.Host, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
+	return Conflict{vm, key, fmt.Sprintf("the file says %s=%s, but %s set it to %s on host %s at %s: %s", key, FormatValue(vm, key, file), cmp.Or(e.By, "colod"),
+		FormatValue(vm, key, e.Value), e.Host, e.Time.UTC().Format(time.DateTime+" UTC"), strings.ReplaceAll(cure, "  ", " "))}
 }
 
 // undoConflicts returns the file's entry of a VM without the edits that are in conflict.
@@ -172,7 +172,7 @@ func (h *Host) undoConflicts(d Description, p *config.Pair, conflicts []Conflict
 	if len(conflicts) == 0 {
 		return p
 	}
-	out, last := *p, d.readPair(h.File.Node, p.Name)
+	out, last := *p, d.readVM(h.File.Node, p.Name)
 	was := last.ListValues()
 	for _, c := range conflicts {
 		switch identity, _ := findIdentity(c.Key); {
@@ -224,19 +224,19 @@ func (h *Host) Record(c *Change, share bool) error {
 	}
 	// Drop what the description has of VMs that have left the file, unless this host still has to
 	// delete their images. A removal also stays while the next reload would bring the entry back.
-	for _, pair := range append(sortKeys(c.list(filed, host)), sortKeys(c.list(removed, host))...) {
-		if _, gone := c.get(removed, host, pair); pair != "" && h.findOwn(c.Description, pair) == nil &&
-			(h.findSource(c.Description, pair) == FromFile || gone) && !c.awaitsCleaning(host, pair) && !(gone && h.ListsOnDisk(pair)) {
-			c.drop(filed, host, pair)
-			c.drop(filedNewer, host, pair)
-			c.drop(removed, host, pair)
+	for _, vm := range append(sortKeys(c.list(filed, host)), sortKeys(c.list(removed, host))...) {
+		if _, gone := c.get(removed, host, vm); vm != "" && h.findOwn(c.Description, vm) == nil &&
+			(h.findSource(c.Description, vm) == FromFile || gone) && !c.awaitsCleaning(host, vm) && !(gone && h.ListsOnDisk(vm)) {
+			c.drop(filed, host, vm)
+			c.drop(filedNewer, host, vm)
+			c.drop(removed, host, vm)
 		}
 	}
 	// A leftover's mark ends when the file's entry has become that of the new VM. It also ends when
 	// the file has lost the entry, on the disk too, and h.Sources no longer names it as the source.
-	for pair := range c.list(leftover, host) {
-		if h.findOwn(c.Description, pair) != nil || findPair(h.File, pair) == nil && h.Sources[pair] != FromFile && !h.ListsOnDisk(pair) {
-			c.drop(leftover, host, pair)
+	for vm := range c.list(leftover, host) {
+		if h.findOwn(c.Description, vm) != nil || findVM(h.File, vm) == nil && h.Sources[vm] != FromFile && !h.ListsOnDisk(vm) {
+			c.drop(leftover, host, vm)
 		}
 	}
 	// Record the VMs that this host runs without an entry in its file.
@@ -259,41 +259,41 @@ func (h *Host) Record(c *Change, share bool) error {
 
 // shareEdits turns the edits of a host's file into settings, so that they reach the other hosts. An
 // edit that changes the VM's machine becomes a pending setting.
-func (c *Change) shareEdits(host, pair string, e edits, share bool) {
+func (c *Change) shareEdits(host, vm string, e edits, share bool) {
 	keys := e.followers
 	for _, key := range e.plain {
 		// colod does not enlarge a shared disk, so its size never becomes a setting: see
 		// CheckResult.
 		sharedDisk := e.now[strings.TrimSuffix(key, "size")+"kind"] == "shared"
-		if share && !sharedDisk && ruleOf(pair, key)&(local|perHost) == 0 && c.isCommon(host, pair, key, e) {
+		if share && !sharedDisk && ruleOf(vm, key)&(local|perHost) == 0 && c.isCommon(host, vm, key, e) {
 			keys = append(keys, key)
 		}
 	}
 	for _, key := range keys {
-		if ruleOf(pair, key)&atStart != 0 && e.now["vm.adopt"] == "true" {
+		if ruleOf(vm, key)&atStart != 0 && e.now["vm.adopt"] == "true" {
 			continue // another program starts this VM
 		}
-		if ruleOf(pair, key)&atStart == 0 {
-			c.put(active, pair, key, e.now[key])
+		if ruleOf(vm, key)&atStart == 0 {
+			c.put(active, vm, key, e.now[key])
 			continue
 		}
-		if _, is := c.get(active, pair, key); !is {
+		if _, is := c.get(active, vm, key); !is {
 			// The running VM keeps the old value, which no file may have any more.
-			c.put(active, pair, key, e.was[key])
+			c.put(active, vm, key, e.was[key])
 		}
-		c.put(pending, pair, key, e.now[key])
+		c.put(pending, vm, key, e.now[key])
 	}
 }
 
 // isCommon reports whether another host's file has the key's old value, and no file has a third
 // value besides the old and the new one.
-func (c *Change) isCommon(host, pair, key string, e edits) (common bool) {
-	for _, other := range c.ListHosts(pair) {
+func (c *Change) isCommon(host, vm, key string, e edits) (common bool) {
+	for _, other := range c.ListHosts(vm) {
 		if other == host {
 			continue
 		}
-		file := c.readFile(other, pair)
-		if pair == "" && !hasSection(file, sectionOf(key)) {
+		file := c.readFile(other, vm)
+		if vm == "" && !hasSection(file, sectionOf(key)) {
 			continue // that host takes the section from another host's file: see resolveHost
 		}
 		if file[key] != e.was[key] && file[key] != e.now[key] {
@@ -310,7 +310,7 @@ func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 	if _, is := d.get(removed, h.File.Node, p.Name); !is {
 		return false
 	}
-	last := d.readPair(h.File.Node, p.Name)
+	last := d.readVM(h.File.Node, p.Name)
 	return last == nil || last.Network.MAC == p.Network.MAC
 }
 
@@ -318,24 +318,24 @@ func (h *Host) isRemoved(d Description, p *config.Pair) bool {
 // no host describes. Such a VM also loses its note of settings that were undone after a failed
 // start, and its values of the kind once, which become pending again after a setting for one start.
 func (c *Change) Tidy() {
-	for pair := range c.ListUndone() {
-		if len(c.ListHosts(pair)) == 0 {
-			c.NoteUndone(pair, "")
+	for vm := range c.ListUndone() {
+		if len(c.ListHosts(vm)) == 0 {
+			c.NoteUndone(vm, "")
 		}
 	}
-	for _, pair := range c.listOwners(nil, active, pending, once) {
-		hosts := c.ListHosts(pair)
-		for key := range c.list(once, pair) {
+	for _, vm := range c.listOwners(nil, active, pending, once) {
+		hosts := c.ListHosts(vm)
+		for key := range c.list(once, vm) {
 			if len(hosts) == 0 {
-				c.drop(once, pair, key)
+				c.drop(once, vm, key)
 			}
 		}
 		files := make([]values, len(hosts))
 		for i, host := range hosts {
-			files[i] = c.readFile(host, pair)
+			files[i] = c.readFile(host, vm)
 		}
 		// Keep all settings while a host of the VM has not recorded its file, which may differ.
-		if pair != "" && len(hosts) > 0 && !c.hasAllHosts(pair) {
+		if vm != "" && len(hosts) > 0 && !c.hasAllHosts(vm) {
 			continue
 		}
 		inAllFiles := func(key, value string) bool {
@@ -344,13 +344,13 @@ func (c *Change) Tidy() {
 				return !ok || !agrees(key, has, value)
 			})
 		}
-		c.tidyRemoved(pair)
-		actives := c.list(active, pair)
-		for key, value := range c.list(pending, pair) {
+		c.tidyRemoved(vm)
+		actives := c.list(active, vm)
+		for key, value := range c.list(pending, vm) {
 			// A pending setting is needless if the VM has that value already, from the active
 			// setting or from all files.
 			if now, set := actives[key]; set && now == value || !set && inAllFiles(key, value) {
-				c.drop(pending, pair, key)
+				c.drop(pending, vm, key)
 			}
 		}
 		for key, value := range actives {
@@ -358,25 +358,25 @@ func (c *Change) Tidy() {
 			// from the site. The settings of an added disk stay until all files list its image.
 			identity, _ := findIdentity(key)
 			name, added := actives[identity]
-			_, waits := c.get(pending, pair, key)
+			_, waits := c.get(pending, vm, key)
 			mustStay := waits || strings.HasPrefix(key, "api.")
 			filesHaveIt := !mustStay && inAllFiles(key, value) && (!added || inAllFiles(identity, name))
 			// A VM without hosts loses its settings. The site's keys stay until a file is recorded.
-			if filesHaveIt && (pair != "" || len(hosts) > 0) {
-				c.drop(active, pair, key)
+			if filesHaveIt && (vm != "" || len(hosts) > 0) {
+				c.drop(active, vm, key)
 			}
 		}
 	}
 }
 
 // hasAllHosts reports whether each host in a VM's list of hosts has recorded its entry.
-func (d Description) hasAllHosts(pair string) bool {
-	hosts := d.ListHosts(pair)
-	p := d.readPair(hosts[0], pair)
+func (d Description) hasAllHosts(vm string) bool {
+	hosts := d.ListHosts(vm)
+	p := d.readVM(hosts[0], vm)
 	return p != nil && !slices.ContainsFunc(d.ListHostsOf(p), func(n config.PairNode) bool { return !slices.Contains(hosts, n.Name) })
 }
 
-func findPair(c *config.Config, name string) *config.Pair {
+func findVM(c *config.Config, name string) *config.Pair {
 	if at := slices.IndexFunc(c.Pairs, func(p config.Pair) bool { return p.Name == name }); at >= 0 {
 		return &c.Pairs[at]
 	}

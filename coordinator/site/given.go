@@ -40,8 +40,8 @@ import (
 const served = "served"
 
 // IsServed reports whether a host has run a VM by its entry in the description.
-func (d Description) IsServed(host, pair string) bool {
-	_, is := d.get(served, host, pair)
+func (d Description) IsServed(host, vm string) bool {
+	_, is := d.get(served, host, vm)
 	return is
 }
 
@@ -67,19 +67,19 @@ func (h *Host) CheckOwn(p *config.Pair, others []*config.Pair) error {
 // entries of these VMs, so recordServed also updates them: see tidyEntry.
 func (h *Host) recordServed(c *Change) error {
 	host := h.File.Node
-	for pair := range c.list(served, host) {
+	for vm := range c.list(served, host) {
 		// The mark ends if the VM has left this host, or if the host's file has the VM by now.
-		if !slices.Contains(c.ListHosts(pair), host) || h.findOwn(c.Description, pair) != nil {
-			c.drop(served, host, pair)
+		if !slices.Contains(c.ListHosts(vm), host) || h.findOwn(c.Description, vm) != nil {
+			c.drop(served, host, vm)
 		}
 	}
-	for pair, source := range h.Sources {
+	for vm, source := range h.Sources {
 		// Mark only VMs that came from the description, and for which neither has happened.
-		if source != FromSite || !slices.Contains(c.ListHosts(pair), host) || h.findOwn(c.Description, pair) != nil {
+		if source != FromSite || !slices.Contains(c.ListHosts(vm), host) || h.findOwn(c.Description, vm) != nil {
 			continue
 		}
-		c.put(served, host, pair, "")
-		if err := c.tidyEntry(host, pair); err != nil {
+		c.put(served, host, vm, "")
+		if err := c.tidyEntry(host, vm); err != nil {
 			return err
 		}
 	}
@@ -88,12 +88,12 @@ func (h *Host) recordServed(c *Change) error {
 
 // tidyEntry writes the VM's present hosts into a host's stored entry, and takes removed devices out
 // of it.
-func (c *Change) tidyEntry(host, pair string) error {
-	was := c.readPair(host, pair)
+func (c *Change) tidyEntry(host, vm string) error {
+	was := c.readVM(host, vm)
 	if was == nil {
 		return nil
 	}
-	now, _, unfit := cutRemoved(was, c.list(active, pair))
+	now, _, unfit := cutRemoved(was, c.list(active, vm))
 	// A stored entry lists at least two hosts, as an entry in a file does.
 	if hosts := c.ListHostsOf(was); len(hosts) > 1 {
 		now.Nodes = hosts
@@ -102,7 +102,7 @@ func (c *Change) tidyEntry(host, pair string) error {
 		return nil
 	}
 	text, err := config.EncodePair(now)
-	c.put(filed, host, pair, string(text))
+	c.put(filed, host, vm, string(text))
 	return err
 }
 
@@ -120,7 +120,7 @@ const leftover = "leftover"
 // restored from a backup has the leftover's MAC address. In that case the file's entry counts as
 // the new VM's once it has been edited, unless it still names images that only the removed VM had.
 func (h *Host) findOwn(d Description, name string) *config.Pair {
-	p := findPair(h.File, name)
+	p := findVM(h.File, name)
 	e, is := d.get(leftover, h.File.Node, name)
 	if p == nil || !is {
 		return p
@@ -131,7 +131,7 @@ func (h *Host) findOwn(d Description, name string) *config.Pair {
 	}
 	was, _ := config.EncodePair(old) // cannot fail: old and p are valid entries
 	now, _ := config.EncodePair(p)
-	given := d.readPair(h.File.Node, name)
+	given := d.readVM(h.File.Node, name)
 	isRestored := given != nil && given.Network.MAC == p.Network.MAC
 	isEdited := !bytes.Equal(was, now)
 	if isRestored && isEdited && (hasSameImages(p, given) || !hasSameImages(p, old)) {
@@ -153,28 +153,28 @@ func (h *Host) findSource(d Description, name string) Source {
 }
 
 // IsGiven reports whether another host has written the entry that the given host has of a VM.
-func (d Description) IsGiven(host, pair string) bool {
-	e, is := d.get(filed, host, pair)
+func (d Description) IsGiven(host, vm string) bool {
+	e, is := d.get(filed, host, vm)
 	return is && e.Host != host
 }
 
 // IsOnlyGiven reports whether the host by has written all entries of a VM, but has no entry itself.
-func (d Description) IsOnlyGiven(by, pair string) bool {
-	hosts := d.ListHosts(pair)
+func (d Description) IsOnlyGiven(by, vm string) bool {
+	hosts := d.ListHosts(vm)
 	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(host string) bool {
-		e, _ := d.get(filed, host, pair)
+		e, _ := d.get(filed, host, vm)
 		return host == by || e.Host != by
 	})
 }
 
 // IsWrittenBy reports whether a command on the host by has written all entries of a VM.
-func (d Description) IsWrittenBy(by, pair string) bool {
-	hosts := d.ListHosts(pair)
+func (d Description) IsWrittenBy(by, vm string) bool {
+	hosts := d.ListHosts(vm)
 	return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(host string) bool {
-		e, _ := d.get(filed, host, pair)
+		e, _ := d.get(filed, host, vm)
 		// The host by also writes its own entry when it merely records its file. Such an entry is
 		// not marked as served.
-		return e.Host != by || host == by && !d.IsServed(host, pair)
+		return e.Host != by || host == by && !d.IsServed(host, vm)
 	})
 }
 
@@ -185,7 +185,7 @@ func (d Description) HasOtherVM(by string, p *config.Pair) bool {
 	// The name is taken if somebody else has written an entry. It is also taken if an entry cannot
 	// be read, or has another MAC address, as when two commands on the host by use one name.
 	return len(hosts) > 0 && !d.IsOnlyGiven(by, p.Name) || slices.ContainsFunc(hosts, func(host string) bool {
-		given := d.readPair(host, p.Name)
+		given := d.readVM(host, p.Name)
 		return given == nil || given.Network.MAC != p.Network.MAC
 	})
 }

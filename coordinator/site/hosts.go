@@ -61,7 +61,7 @@ func (d Description) ListHostsOf(p *config.Pair) []config.PairNode {
 		return compareEntries(d[joinPath(membership, a, "")], d[joinPath(membership, b, "")])
 	})
 	for _, host := range joined {
-		if theirs := d.readPair(host, p.Name); theirs != nil && theirs.NodeOf(host).Name != "" && len(hosts) < maxHosts {
+		if theirs := d.readVM(host, p.Name); theirs != nil && theirs.NodeOf(host).Name != "" && len(hosts) < maxHosts {
 			hosts = append(hosts, theirs.NodeOf(host))
 		}
 	}
@@ -70,9 +70,9 @@ func (d Description) ListHostsOf(p *config.Pair) []config.PairNode {
 
 // IsFirstHost reports whether any entry of a VM lists the given host first, so that the host would
 // make the VM's first start. It also reports true if an entry cannot be read.
-func (d Description) IsFirstHost(hostName, pair string) bool {
-	return slices.ContainsFunc(d.ListHosts(pair), func(host string) bool {
-		p := d.readPair(host, pair)
+func (d Description) IsFirstHost(hostName, vm string) bool {
+	return slices.ContainsFunc(d.ListHosts(vm), func(host string) bool {
+		p := d.readVM(host, vm)
 		return p == nil || slices.IndexFunc(d.ListHostsOf(p), func(n config.PairNode) bool { return n.Name == hostName }) == 0
 	})
 }
@@ -83,14 +83,14 @@ func (h *Host) ListUnjoined(d Description) []string {
 	if !d.IsMember(host) {
 		return nil
 	}
-	return slices.DeleteFunc(d.ListPairs(), func(pair string) bool {
-		hosts := d.ListHosts(pair)
+	return slices.DeleteFunc(d.ListVMs(), func(vm string) bool {
+		hosts := d.ListHosts(vm)
 		if len(hosts) == 0 || slices.Contains(hosts, host) {
 			return true
 		}
 		// Do not join a VM that was taken out of this host's file. The administrator is probably
 		// removing it from the files, one host after the other.
-		last, theirs := d[joinPath(filed, host, pair)], d.readPair(hosts[0], pair)
+		last, theirs := d[joinPath(filed, host, vm)], d.readVM(hosts[0], vm)
 		// That is so if this host has dropped its own entry, while another host's entry still lists
 		// this host.
 		return last.Gone && last.Host == host && theirs != nil && theirs.NodeOf(host).Name != ""
@@ -110,10 +110,10 @@ type Joiner struct {
 // taps, and files in the model's OwnImages get paths in this host's directory. Place (given.go)
 // also checks that this host accepts the entry. resolved is the new entry with the VM's settings
 // laid over it.
-func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *config.Pair, err error) {
-	hosts := d.ListHosts(pair)
+func (h *Host) Join(d Description, vm string, j Joiner) (entry, resolved *config.Pair, err error) {
+	hosts := d.ListHosts(vm)
 	model := hosts[max(slices.Index(hosts, j.Primary), 0)]
-	p := d.readPair(model, pair)
+	p := d.readVM(model, vm)
 	if p == nil {
 		return nil, nil, fmt.Errorf("the entry of host %s is that of a newer colod: upgrade this host", model)
 	}
@@ -123,7 +123,7 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 	if len(p.Nodes) > maxHosts {
 		return nil, nil, fmt.Errorf("the VM has %d hosts, which is the most that colod supports", maxHosts)
 	}
-	if p, _, err = cutRemoved(p, d.list(active, pair)); err != nil {
+	if p, _, err = cutRemoved(p, d.list(active, vm)); err != nil {
 		return nil, nil, err
 	}
 	images, _ := d.get(ownImages, model, "")
@@ -136,8 +136,8 @@ func (h *Host) Join(d Description, pair string, j Joiner) (entry, resolved *conf
 		return nil, nil, err
 	}
 	v := newView(h)
-	resolved = h.ResolvePair(d, p, j.Others, v)
-	return p, resolved, v.Problems[pair]
+	resolved = h.ResolveVM(d, p, j.Others, v)
+	return p, resolved, v.Problems[vm]
 }
 
 // chooseBridges puts the network cards of p on the bridges that the VM's settings give them now.

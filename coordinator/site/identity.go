@@ -26,41 +26,41 @@ const (
 
 var idText = lazyre.New(`^[a-z0-9]{8,64}$`)
 
-func (c *Change) addMark(pair, value string) {
-	c.put(marked, pair, strings.ToLower(rand.Text()), value)
+func (c *Change) addMark(vm, value string) {
+	c.put(marked, vm, strings.ToLower(rand.Text()), value)
 }
 
-func (c *Change) dropMarks(pair string) {
-	for mark := range c.list(marked, pair) {
-		c.drop(marked, pair, mark)
+func (c *Change) dropMarks(vm string) {
+	for mark := range c.list(marked, vm) {
+		c.drop(marked, vm, mark)
 	}
 }
 
 // settleIdentities gives a mark to each VM that has none, and drops the marks of VMs that have left
 // the site.
 func (c *Change) settleIdentities() {
-	pairs := c.ListPairs()
+	vms := c.ListVMs()
 	known := c.listOwners(nil, marked)
-	for _, pair := range known {
-		if !slices.Contains(pairs, pair) {
-			c.dropMarks(pair)
+	for _, vm := range known {
+		if !slices.Contains(vms, vm) {
+			c.dropMarks(vm)
 		}
 	}
-	for _, pair := range pairs {
+	for _, vm := range vms {
 		switch {
-		case slices.Contains(known, pair):
-		case c.hadIdentity(pair):
-			c.addMark(pair, followsDeleted)
+		case slices.Contains(known, vm):
+		case c.hadIdentity(vm):
+			c.addMark(vm, followsDeleted)
 		default:
-			c.addMark(pair, "")
+			c.addMark(vm, "")
 		}
 	}
 }
 
 // hadIdentity reports whether a VM of this name has ever had a mark. Dropped marks count too.
-func (d Description) hadIdentity(pair string) bool {
+func (d Description) hadIdentity(vm string) bool {
 	for path := range d {
-		if strings.HasPrefix(path, joinPath(marked, pair, "")) {
+		if strings.HasPrefix(path, joinPath(marked, vm, "")) {
 			return true
 		}
 	}
@@ -68,20 +68,20 @@ func (d Description) hadIdentity(pair string) bool {
 }
 
 // RenewIdentity gives a new identity to the VM that is made under the name of a deleted one.
-func (c *Change) RenewIdentity(pair string) {
-	c.dropMarks(pair)
-	c.addMark(pair, followsDeleted)
+func (c *Change) RenewIdentity(vm string) {
+	c.dropMarks(vm)
+	c.addMark(vm, followsDeleted)
 }
 
 // InheritIdentity gives a restored VM the ID of the VM from which the backup was made.
-func (c *Change) InheritIdentity(pair, id string) error {
+func (c *Change) InheritIdentity(vm, id string) error {
 	switch {
-	case !slices.Contains(c.ListPairs(), pair):
-		return refusef("the site has no VM %q", pair)
+	case !slices.Contains(c.ListVMs(), vm):
+		return refusef("the site has no VM %q", vm)
 	case !idText().MatchString(id):
 		return refusef("%q is not the ID of a VM", id)
 	}
-	c.addMark(pair, restoresPrefix+id)
+	c.addMark(vm, restoresPrefix+id)
 	return nil
 }
 
@@ -89,9 +89,9 @@ func (c *Change) InheritIdentity(pair, id string) error {
 // later does not change the ID. A restored VM has the ID of its backup instead.
 func (d Description) listIdentities() map[string]*vmid.VMIdentity {
 	all := map[string]*vmid.VMIdentity{}
-	for _, pair := range d.listOwners(nil, marked) {
-		entry := func(mark string) Entry { return d[joinPath(marked, pair, mark)] }
-		marks := sortKeys(d.list(marked, pair))
+	for _, vm := range d.listOwners(nil, marked) {
+		entry := func(mark string) Entry { return d[joinPath(marked, vm, mark)] }
+		marks := sortKeys(d.list(marked, vm))
 		slices.SortStableFunc(marks, func(a, b string) int {
 			return cmp.Or(entry(a).Time.Compare(entry(b).Time), compareEntries(entry(a), entry(b)))
 		})
@@ -104,11 +104,11 @@ func (d Description) listIdentities() map[string]*vmid.VMIdentity {
 		if first := entry(marks[0]); first.Value == followsDeleted && v.Restored.IsZero() {
 			v.Since = first.Time
 		}
-		all[pair] = v
+		all[vm] = v
 	}
 	return all
 }
 
 // Identity returns the identity of a VM, which the caller must not change. It is nil until this
 // host has reached the witness, or another host that knows the identity. It never waits.
-func (k *Keeper) Identity(pair string) *vmid.VMIdentity { return (*k.identities.Load())[pair] }
+func (k *Keeper) Identity(vm string) *vmid.VMIdentity { return (*k.identities.Load())[vm] }

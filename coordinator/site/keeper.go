@@ -144,9 +144,9 @@ func (k *Keeper) Learn(other Shared) {
 
 // NoteInherited records that this host serves these VMs without an entry in its file. The host then
 // keeps serving them, even if no other host describes them any more.
-func (k *Keeper) NoteInherited(pairs []string) error {
+func (k *Keeper) NoteInherited(vms []string) error {
 	return k.update(func(s *state) {
-		for _, name := range pairs {
+		for _, name := range vms {
 			s.Sources[name] = FromSite
 		}
 	})
@@ -155,11 +155,11 @@ func (k *Keeper) NoteInherited(pairs []string) error {
 // BeginCleaning reports whether this host still has to delete the images of a removed VM. done
 // records that they were deleted, so that later files with the same paths are safe from this
 // removal.
-func (k *Keeper) BeginCleaning(pair string, r Removal) (due bool, done func() error) {
+func (k *Keeper) BeginCleaning(vm string, r Removal) (due bool, done func() error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return r.Images && k.state.Cleaned[pair] != r.Revision, func() error {
-		return k.update(func(s *state) { s.Cleaned[pair] = r.Revision })
+	return r.Images && k.state.Cleaned[vm] != r.Revision, func() error {
+		return k.update(func(s *state) { s.Cleaned[vm] = r.Revision })
 	}
 }
 
@@ -200,9 +200,9 @@ func (k *Keeper) Draft(e Edit, base Description, revision uint64) (*Host, *Chang
 		// An entry of the kind filed is the description's copy of what a host's file says about a
 		// VM. The name "" stands for the keys of the whole site, which belong to no VM.
 		h.Sources = cloneMap(h.Sources)
-		maps.DeleteFunc(h.Sources, func(pair string, _ Source) bool {
-			_, is := c.get(filed, file.Node, pair)
-			return !is || h.findSource(c.Description, pair) == ""
+		maps.DeleteFunc(h.Sources, func(vm string, _ Source) bool {
+			_, is := c.get(filed, file.Node, vm)
+			return !is || h.findSource(c.Description, vm) == ""
 		})
 		h.Sources[""] = FromFile
 		for _, p := range file.Pairs {
@@ -292,14 +292,14 @@ func (k *Keeper) Commit(ctx context.Context, a witness.SiteKeeper, limit time.Du
 		}
 		err = k.update(func(s *state) {
 			s.Description = Merge(s.Description, c.Description)
-			for pair, source := range s.Sources {
-				if _, is := s.Description.get(filed, h.File.Node, pair); is && h.Sources[pair] == "" && source == FromSite {
+			for vm, source := range s.Sources {
+				if _, is := s.Description.get(filed, h.File.Node, vm); is && h.Sources[vm] == "" && source == FromSite {
 					// NoteInherited has added this VM since Draft read the sources.
-					h.Sources[pair] = source
+					h.Sources[vm] = source
 				}
 			}
 			s.Sources = h.Sources
-			maps.DeleteFunc(s.Cleaned, func(pair string, _ uint64) bool { return !s.Description.awaitsCleaning(h.File.Node, pair) })
+			maps.DeleteFunc(s.Cleaned, func(vm string, _ uint64) bool { return !s.Description.awaitsCleaning(h.File.Node, vm) })
 		})
 		if e.File != nil {
 			k.UseFile(e.File)

@@ -19,7 +19,7 @@ type LiveEntry struct{ now atomic.Pointer[version] }
 
 // version is one stored entry. replaced is closed when the next entry is stored.
 type version struct {
-	pair     *config.Pair
+	vmConfig *config.Pair
 	replaced chan struct{}
 }
 
@@ -33,7 +33,7 @@ func (e *LiveEntry) Store(p *config.Pair) {
 // Load returns the present entry, or first if nothing was stored yet.
 func (e *LiveEntry) Load(first *config.Pair) *config.Pair {
 	if v := e.now.Load(); v != nil {
-		return v.pair
+		return v.vmConfig
 	}
 	return first
 }

@@ -24,9 +24,9 @@ func makeKeysPath(c *config.Config) string { return filepath.Join(c.StateDir, "s
 // if there is none. unread is the error of that read. recoverKeys reports whether the host has had
 // a description, and could not read it.
 func (s *state) recoverKeys(c *config.Config, unread error) (wasLost bool) {
-	pairs, _ := os.ReadDir(filepath.Join(c.StateDir, "pairs")) // a new host has none
+	vms, _ := os.ReadDir(filepath.Join(c.StateDir, "pairs")) // a new host has none
 	// A state without keys was missing. That is a loss only if the host has had VMs.
-	wasLost = unread != nil || len(s.Keys) == 0 && len(pairs) > 0
+	wasLost = unread != nil || len(s.Keys) == 0 && len(vms) > 0
 	var copied map[string][]byte
 	if statefile.Read(makeKeysPath(c), keysKind, &copied) == nil {
 		s.Keys = cloneMap(s.Keys)

@@ -28,11 +28,11 @@ func (d Description) Knows(host string) bool {
 // RemoveHost takes a host out of all VMs. It also writes a Removal of each VM for that host.
 // These delete no image.
 func (c *Change) RemoveHost(host string) {
-	for _, pair := range c.ListPairs() {
-		if _, is := c.get(removed, host, pair); !is {
-			c.put(removed, host, pair, "{}")
+	for _, vm := range c.ListVMs() {
+		if _, is := c.get(removed, host, vm); !is {
+			c.put(removed, host, vm, "{}")
 		}
-		c.drop(served, host, pair)
+		c.drop(served, host, vm)
 	}
 	c.put(membership, host, "", isRemovedHost)
 }
@@ -57,9 +57,9 @@ func (c *Change) Readmit(host, ip string) error {
 
 // findAddress returns the address under which another host's entry lists a host, or "".
 func (d Description) findAddress(hostName string) string {
-	for _, pair := range d.ListPairs() {
-		for _, host := range d.ListHosts(pair) {
-			if p := d.readPair(host, pair); p != nil && host != hostName && p.NodeOf(hostName).Name != "" {
+	for _, vm := range d.ListVMs() {
+		for _, host := range d.ListHosts(vm) {
+			if p := d.readVM(host, vm); p != nil && host != hostName && p.NodeOf(hostName).Name != "" {
 				return p.NodeOf(hostName).Address
 			}
 		}

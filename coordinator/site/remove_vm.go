@@ -20,65 +20,65 @@ type Removal struct {
 
 // Remove takes a VM from the hosts that describe it, from the hosts that its entries list, and from
 // spares. It also drops the VM's settings. With images, each of these hosts deletes its images.
-func (c *Change) Remove(pair string, images bool, spares []string) error {
-	hosts := slices.Concat(c.ListHosts(pair), spares)
-	for _, host := range c.ListHosts(pair) {
-		if p := c.readPair(host, pair); p != nil {
+func (c *Change) Remove(vm string, images bool, spares []string) error {
+	hosts := slices.Concat(c.ListHosts(vm), spares)
+	for _, host := range c.ListHosts(vm) {
+		if p := c.readVM(host, vm); p != nil {
 			hosts = append(hosts, p.Peers(host)...)
 		}
 	}
 	// hosts has nothing but the spares if no host has an entry of the VM.
 	if len(hosts) == len(spares) {
-		return refusef("the site has no VM %q", pair)
+		return refusef("the site has no VM %q", vm)
 	}
 	r := Removal{Images: images, Disks: values{}}
-	for key, value := range c.listTargets(pair) {
+	for key, value := range c.listTargets(vm) {
 		if isDiskPath(key) {
 			r.Disks[key] = value
 		}
 	}
 	text, err := json.Marshal(r)
 	for _, host := range slices.DeleteFunc(hosts, c.IsRemoved) {
-		c.put(removed, host, pair, string(text))
+		c.put(removed, host, vm, string(text))
 	}
 	for _, kind := range []string{active, pending, once} {
-		for key := range c.list(kind, pair) {
-			c.drop(kind, pair, key)
+		for key := range c.list(kind, vm) {
+			c.drop(kind, vm, key)
 		}
 	}
 	return err
 }
 
 // LiftRemoval lets a host serve a VM again. Images that the host has not deleted yet stay.
-func (c *Change) LiftRemoval(host, pair string) {
+func (c *Change) LiftRemoval(host, vm string) {
 	// If the host has an entry of a new VM, the leftover stays marked, or it would replace that
 	// entry.
-	if !slices.Contains(c.ListHosts(pair), host) {
-		c.drop(leftover, host, pair)
+	if !slices.Contains(c.ListHosts(vm), host) {
+		c.drop(leftover, host, vm)
 	}
-	c.drop(removed, host, pair)
+	c.drop(removed, host, vm)
 }
 
 // ListRemovals returns a host's removals, by VM.
 func (d Description) ListRemovals(host string) map[string]Removal {
 	all := map[string]Removal{}
-	for pair := range d.list(removed, host) {
-		e, _ := d.get(removed, host, pair)
+	for vm := range d.list(removed, host) {
+		e, _ := d.get(removed, host, vm)
 		r := Removal{Revision: e.Revision}
 		if json.Unmarshal([]byte(e.Value), &r) == nil {
-			all[pair] = r
+			all[vm] = r
 		}
 	}
 	return all
 }
 
 // awaitsCleaning reports whether a host still has to delete the images of a VM.
-func (d Description) awaitsCleaning(host, pair string) bool { return d.ListRemovals(host)[pair].Images }
+func (d Description) awaitsCleaning(host, vm string) bool { return d.ListRemovals(host)[vm].Images }
 
 // MarkCleaned records that a host has dealt with the images of a removed VM.
-func (c *Change) MarkCleaned(host, pair string, r Removal) {
-	if e, is := c.get(removed, host, pair); is && e.Revision == r.Revision {
-		c.put(removed, host, pair, "{}") // a Removal with nothing left to delete
+func (c *Change) MarkCleaned(host, vm string, r Removal) {
+	if e, is := c.get(removed, host, vm); is && e.Revision == r.Revision {
+		c.put(removed, host, vm, "{}") // a Removal with nothing left to delete
 	}
 }
 

@@ -43,10 +43,10 @@ var indexed = lazyre.New(`^(disks|network)s?\[(\d{1,2})\]\.`)
 
 // ruleOf returns the rule of a key of a VM, or of the site for "". It only reads the key's row in
 // the table of package policy.
-func ruleOf(pair, key string) rule {
+func ruleOf(vm, key string) rule {
 	// A key is local if it is a host's key that the site does not share, or if no setting may have
 	// it.
-	if pair == "" && !policy.IsOfSite(key) || !policy.Allows(policy.Setting, key) {
+	if vm == "" && !policy.IsOfSite(key) || !policy.Allows(policy.Setting, key) {
 		return local
 	}
 	var flags rule
@@ -83,18 +83,18 @@ func findIdentity(key string) (identity string, ok bool) {
 }
 
 // FormatValue returns a value for people and logs, without what may be a secret.
-func FormatValue(pair, key, value string) string {
+func FormatValue(vm, key, value string) string {
 	switch {
 	case value == "":
-	case pair == "" && TakesContent(key):
+	case vm == "" && TakesContent(key):
 		return fmt.Sprintf("(%d bytes)", len(value))
-	case pair == "" && strings.HasPrefix(key, tokenPrefix):
+	case vm == "" && strings.HasPrefix(key, tokenPrefix):
 		role, rest, _ := strings.Cut(value, " ")
 		if _, end, hasEnd := strings.Cut(rest, " "); hasEnd {
 			return role + " " + end
 		}
 		return role
-	case pair == "" && key == "notify.webhook.url":
+	case vm == "" && key == "notify.webhook.url":
 		if u, err := url.Parse(value); err == nil && u.Host != "" {
 			return u.Scheme + "://" + u.Host + "/..."
 		}

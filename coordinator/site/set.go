@@ -183,25 +183,25 @@ func (h *Host) Apply(c *Change, q *api.SiteChange, atSocket bool) (keys []string
 
 // listOnHosts returns the values that each host of a VM will use from the VM's next start on. For
 // "", it returns this host's values of the site's keys.
-func (h *Host) listOnHosts(d Description, pair string) (all []values, err error) {
-	if pair == "" {
+func (h *Host) listOnHosts(d Description, vm string) (all []values, err error) {
+	if vm == "" {
 		return []values{h.Resolve(d).Config.ListValues()}, nil
 	}
-	for _, host := range d.ListHosts(pair) {
-		if p := d.readPair(host, pair); p != nil {
+	for _, host := range d.ListHosts(vm) {
+		if p := d.readVM(host, vm); p != nil {
 			// Ignore settings that do not fit, because the request may be about to correct them.
-			p, _ = layOver(p, d.listTargets(pair), defaultImages)
+			p, _ = layOver(p, d.listTargets(vm), defaultImages)
 			all = append(all, p.ListValues())
 		}
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("the site has no VM %q; it has %s", pair, termsafe.List(d.ListPairs()))
+		return nil, fmt.Errorf("the site has no VM %q; it has %s", vm, termsafe.List(d.ListVMs()))
 	}
 	return all, nil
 }
 
-// ListPairs returns the sorted names of the site's VMs.
-func (d Description) ListPairs() (names []string) {
+// ListVMs returns the sorted names of the site's VMs.
+func (d Description) ListVMs() (names []string) {
 	for _, host := range d.listOwners(nil, filed) {
 		for name := range d.list(filed, host) {
 			if _, gone := d.get(removed, host, name); name != "" && !gone && !d.IsRemoved(host) {
@@ -214,16 +214,16 @@ func (d Description) ListPairs() (names []string) {
 }
 
 // normalize returns a value as colod writes it, so that equal values are equal texts.
-func (h *Host) normalize(d Description, pair, key, text string) (string, error) {
+func (h *Host) normalize(d Description, vm, key, text string) (string, error) {
 	switch {
-	case pair == "" && TakesContent(key):
+	case vm == "" && TakesContent(key):
 		return text, nil
-	case pair == "" && strings.HasPrefix(key, tokenPrefix):
+	case vm == "" && strings.HasPrefix(key, tokenPrefix):
 		if !isTokenLine(strings.TrimPrefix(key, tokenPrefix) + " " + text) {
 			return "", errors.New("this is no token: make one with colod access create NAME")
 		}
 		return text, nil
-	case pair == "":
+	case vm == "":
 		c := *h.File
 		err := c.SetValue(key, text)
 		if key == "api.listen" && text != "" && !slices.ContainsFunc([]string{":", "0.0.0.0:", "[::]:", "127.0.0.1:", "localhost:"}, func(all string) bool { return strings.HasPrefix(text, all) }) {
@@ -231,9 +231,9 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 		}
 		return c.ListValues()[key], err
 	}
-	for _, host := range d.ListHosts(pair) {
-		if p := d.readPair(host, pair); p != nil {
-			p, _ = layOver(p, d.listTargets(pair), defaultImages)
+	for _, host := range d.ListHosts(vm) {
+		if p := d.readVM(host, vm); p != nil {
+			p, _ = layOver(p, d.listTargets(vm), defaultImages)
 			err := p.SetValue(key, text)
 			return p.ListValues()[key], err
 		}
@@ -243,7 +243,7 @@ func (h *Host) normalize(d Description, pair, key, text string) (string, error) 
 
 // appendItems returns list with the items of more at its end. Both are JSON arrays. With
 // mustBeLast, an item that the list has already moves to the end.
-func (h *Host) appendItems(d Description, pair, key, list, more string, mustBeLast bool) (string, error) {
+func (h *Host) appendItems(d Description, vm, key, list, more string, mustBeLast bool) (string, error) {
 	var items, added []json.RawMessage
 	if json.Unmarshal([]byte(cmp.Or(list, "[]")), &items) != nil || json.Unmarshal([]byte(more), &added) != nil || strings.HasSuffix(key, ".vlan") {
 		return "", fmt.Errorf("nothing can be added to %s: write = in place of +=", key)
@@ -262,53 +262,53 @@ func (h *Host) appendItems(d Description, pair, key, list, more string, mustBeLa
 	if err != nil {
 		return "", err
 	}
-	return h.normalize(d, pair, key, string(text))
+	return h.normalize(d, vm, key, string(text))
 }
 
 // set writes a setting. It is pending if a running VM cannot take it, or if its device is pending.
-func (c *Change) set(pair, key, value string) {
-	c.drop(once, pair, key)
+func (c *Change) set(vm, key, value string) {
+	c.drop(once, vm, key)
 	identity, _ := findIdentity(key)
-	if _, diskWaits := c.get(pending, pair, identity); diskWaits || ruleOf(pair, key)&atStart != 0 {
-		c.put(pending, pair, key, value)
+	if _, diskWaits := c.get(pending, vm, identity); diskWaits || ruleOf(vm, key)&atStart != 0 {
+		c.put(pending, vm, key, value)
 		return
 	}
-	c.put(active, pair, key, value)
+	c.put(active, vm, key, value)
 }
 
 // unset gives a key the value of this host's file again. For most keys of a VM, it writes that
 // value as a setting, because other hosts' files may differ, and a running VM keeps its machine.
 // Tidy drops that setting when it is needless.
-func (h *Host) unset(c *Change, pair, key string) error {
-	if _, is := c.listTargets(pair)[key]; !is {
+func (h *Host) unset(c *Change, vm, key string) error {
+	if _, is := c.listTargets(vm)[key]; !is {
 		return refusef("%s has no setting: see colod site", key)
 	}
 	// The setting is simply dropped for a key of the site, and for a key in which the files may
 	// differ and that a running VM can take.
-	if pair == "" || ruleOf(pair, key)&(perHost|atStart) == perHost {
-		c.drop(active, pair, key)
+	if vm == "" || ruleOf(vm, key)&(perHost|atStart) == perHost {
+		c.drop(active, vm, key)
 		return nil
 	}
-	p := h.findOwn(c.Description, pair)
+	p := h.findOwn(c.Description, vm)
 	if p == nil {
-		p = c.readPair(c.ListHosts(pair)[0], pair)
+		p = c.readVM(c.ListHosts(vm)[0], vm)
 	}
 	value, has := "", false
 	if p != nil {
 		value, has = p.ListValues()[key]
 	}
 	if !has && strings.HasSuffix(key, "].size") {
-		return refusef("colod disk add has made this disk, so no file has its size: give it one with colod disk resize %s SIZE --disk %s", pair, strings.Trim(key, "disk[].ze"))
+		return refusef("colod disk add has made this disk, so no file has its size: give it one with colod disk resize %s SIZE --disk %s", vm, strings.Trim(key, "disk[].ze"))
 	}
 	if !has {
 		return refusef("this host's file has no value for %s", key)
 	}
-	c.set(pair, key, value)
+	c.set(vm, key, value)
 	return nil
 }
 
-func checkNamed(pair string) error {
-	if pair == "" {
+func checkNamed(vm string) error {
+	if vm == "" {
 		return errors.New("name the VM")
 	}
 	return nil
@@ -316,20 +316,20 @@ func checkNamed(pair string) error {
 
 // CheckResult refuses a change with which some host's entry would be invalid, now or at the next
 // start. Each host itself checks what depends on that host, such as the size of an image.
-func (h *Host) CheckResult(c *Change, pair string) error {
-	if pair == "" {
+func (h *Host) CheckResult(c *Change, vm string) error {
+	if vm == "" {
 		if err := h.Resolve(c.Description).Problems[""]; err != nil {
 			return errors.Unwrap(err)
 		}
 		return nil
 	}
-	for _, host := range c.ListHosts(pair) {
-		p := c.readPair(host, pair)
+	for _, host := range c.ListHosts(vm) {
+		p := c.readVM(host, vm)
 		if p == nil {
 			continue
 		}
-		was, _ := layOver(p, c.base.list(active, pair), defaultImages)
-		for _, settings := range []values{c.list(active, pair), c.listTargets(pair)} {
+		was, _ := layOver(p, c.base.list(active, vm), defaultImages)
+		for _, settings := range []values{c.list(active, vm), c.listTargets(vm)} {
 			now, err := layOver(p, settings, defaultImages)
 			if err == nil {
 				err = findNewProblems(p.FindProblems(), now.FindProblems())
@@ -363,45 +363,45 @@ func checkSecrets(before values, keys []string) error {
 }
 
 // HasSettings reports whether a VM has settings, and whether some are pending.
-func (d Description) HasSettings(pair string) (some, waiting bool) {
-	return len(d.listTargets(pair)) > 0, len(d.list(pending, pair)) > 0
+func (d Description) HasSettings(vm string) (some, waiting bool) {
+	return len(d.listTargets(vm)) > 0, len(d.list(pending, vm)) > 0
 }
 
 // StartPending makes the pending settings of a VM take effect. Where a setting lasts for one start,
 // the former value becomes pending. The VM must not be running.
-func (c *Change) StartPending(pair string) {
-	for key, value := range c.list(pending, pair) {
-		c.put(active, pair, key, value)
-		c.drop(pending, pair, key)
+func (c *Change) StartPending(vm string) {
+	for key, value := range c.list(pending, vm) {
+		c.put(active, vm, key, value)
+		c.drop(pending, vm, key)
 	}
-	for key, value := range c.list(once, pair) {
-		c.set(pair, key, value)
+	for key, value := range c.list(once, vm) {
+		c.set(vm, key, value)
 	}
-	c.tidyRemoved(pair)
+	c.tidyRemoved(vm)
 }
 
 // DescribeKeys returns the values that these keys of a VM have, or will have from its next start
 // on.
-func (h *Host) DescribeKeys(d Description, pair string, keys []string) []api.Setting {
+func (h *Host) DescribeKeys(d Description, vm string, keys []string) []api.Setting {
 	all := []api.Setting{}
-	hosts, err := h.listOnHosts(d, pair)
+	hosts, err := h.listOnHosts(d, vm)
 	if err != nil {
 		return all
 	}
-	targets := d.listTargets(pair)
+	targets := d.listTargets(vm)
 	for _, key := range keys {
 		value, set := targets[key]
 		if !set && !TakesContent(key) {
 			value = hosts[0][key]
 		}
-		_, waits := d.get(pending, pair, key)
+		_, waits := d.get(pending, vm, key)
 		when := policy.FindEffect(key).When
 		if waits {
 			when = policy.NextStart
 		} else if when == policy.NextStart { // the VM has this value already
 			when = policy.AtOnce
 		}
-		all = append(all, api.Setting{Pair: pair, Key: key, Value: FormatValue(pair, key, value), Pending: waits, Effect: string(when)})
+		all = append(all, api.Setting{Pair: vm, Key: key, Value: FormatValue(vm, key, value), Pending: waits, Effect: string(when)})
 	}
 	return all
 }
@@ -409,12 +409,12 @@ func (h *Host) DescribeKeys(d Description, pair string, keys []string) []api.Set
 // ListSettings returns the settings of all VMs and of the site, for people.
 func (d Description) ListSettings() []api.Setting {
 	all := []api.Setting{}
-	for _, pair := range d.listOwners(nil, active, pending) {
+	for _, vm := range d.listOwners(nil, active, pending) {
 		for _, kind := range []string{active, pending} {
-			for _, key := range sortKeys(d.list(kind, pair)) {
-				e, _ := d.get(kind, pair, key)
+			for _, key := range sortKeys(d.list(kind, vm)) {
+				e, _ := d.get(kind, vm, key)
 				all = append(all, api.Setting{
-					Pair: pair, Key: key, Value: FormatValue(pair, key, e.Value), Pending: kind == pending, Time: e.Time, Node: e.Host, By: e.By,
+					Pair: vm, Key: key, Value: FormatValue(vm, key, e.Value), Pending: kind == pending, Time: e.Time, Node: e.Host, By: e.By,
 				})
 			}
 		}
@@ -426,14 +426,14 @@ func (d Description) ListSettings() []api.Setting {
 // differ.
 func (d Description) ListDifferences() []api.Difference {
 	all := []api.Difference{}
-	for _, pair := range append([]string{""}, d.ListPairs()...) {
+	for _, vm := range append([]string{""}, d.ListVMs()...) {
 		byKey := map[string]values{}
-		for _, host := range d.ListHosts(pair) {
-			file := d.readFile(host, pair)
+		for _, host := range d.ListHosts(vm) {
+			file := d.readFile(host, vm)
 			for key, value := range file {
 				// It is no difference if a setting overrides the files, if the files may differ in
 				// the key, or if this file does not use the key's section.
-				if _, set := d.get(active, pair, key); set || ruleOf(pair, key)&(local|perHost) != 0 || pair == "" && !hasSection(file, sectionOf(key)) {
+				if _, set := d.get(active, vm, key); set || ruleOf(vm, key)&(local|perHost) != 0 || vm == "" && !hasSection(file, sectionOf(key)) {
 					continue
 				}
 				if byKey[key] == nil {
@@ -445,9 +445,9 @@ func (d Description) ListDifferences() []api.Difference {
 		for _, key := range slices.Sorted(maps.Keys(byKey)) {
 			if v := byKey[key]; len(slices.Compact(slices.Sorted(maps.Values(v)))) > 1 {
 				for host := range v {
-					v[host] = FormatValue(pair, key, v[host])
+					v[host] = FormatValue(vm, key, v[host])
 				}
-				all = append(all, api.Difference{Pair: pair, Key: key, Values: v})
+				all = append(all, api.Difference{Pair: vm, Key: key, Values: v})
 			}
 		}
 	}

@@ -120,12 +120,12 @@ var HasBridge = func(name string) bool {
 // newHost returns the Host of a configuration. It reads the files whose content the site holds.
 func newHost(file *config.Config, sources map[string]Source, accepted []string) *Host {
 	h := &Host{File: file, Sources: sources, Accepted: accepted, Contents: map[string]string{}, HasBridge: HasBridge}
-	h.ListsOnDisk = func(pair string) bool {
+	h.ListsOnDisk = func(vm string) bool {
 		now, err := config.LoadToExtend(file.File)
 		if err != nil { // a file with a mistake may have the entry
 			return !errors.Is(err, fs.ErrNotExist)
 		}
-		return findPair(now, pair) != nil
+		return findVM(now, vm) != nil
 	}
 	for key, path := range file.ListValues() {
 		if path != "" && TakesContent(key) {

@@ -143,7 +143,7 @@ func TestUndoLeavesOwnValuesToTheFile(t *testing.T) {
 func TestEntryIsGivenAlsoIfItIsTheRemovedOne(t *testing.T) {
 	s := newSite(t)
 	s.settle()
-	p := s.a.Description().readPair("b", "g")
+	p := s.a.Description().readVM("b", "g")
 	must.OK(t, s.a.commit(Edit{Do: func(_ *Host, c *Change) error {
 		c.put(removed, "a", "g", "{}")
 		c.put(removed, "b", "g", "{}")

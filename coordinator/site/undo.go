@@ -15,74 +15,74 @@ const UndoAuthor = "colod (a start had failed)"
 // Undo gives the keys in working their last working values, for a VM that does not run. It returns
 // the keys that only this host's file decides. It makes no setting for those, because a setting
 // would change them on the other hosts too.
-func (h *Host) Undo(c *Change, pair string, working map[string]string) (own []string) {
+func (h *Host) Undo(c *Change, vm string, working map[string]string) (own []string) {
 	var file values
-	if p := findPair(h.File, pair); p != nil {
+	if p := findVM(h.File, vm); p != nil {
 		file = p.ListValues()
 	}
 	for _, key := range sortKeys(working) {
-		_, set := c.get(active, pair, key)
+		_, set := c.get(active, vm, key)
 		inFile, has := file[key]
-		switch r := ruleOf(pair, key); {
+		switch r := ruleOf(vm, key); {
 		case r&local != 0, r&perHost != 0 && !set:
 			// No setting may have this key, or the files may differ in it and it has no setting.
 			own = append(own, key)
 		case r&perHost != 0 && has && inFile == working[key]:
 			// A setting has failed, and the file has the working value. Each host uses its file
 			// again.
-			c.drop(active, pair, key)
+			c.drop(active, vm, key)
 		default:
-			c.put(active, pair, key, working[key])
+			c.put(active, vm, key, working[key])
 		}
 	}
 	return own
 }
 
 // UndoDisk drops the settings of an added disk that the VM has never used.
-func (c *Change) UndoDisk(pair string, number int) {
-	c.dropItem(active, pair, fmt.Sprintf("disks[%d]", number))
-	c.dropItem(pending, pair, fmt.Sprintf("disks[%d]", number))
+func (c *Change) UndoDisk(vm string, number int) {
+	c.dropItem(active, vm, fmt.Sprintf("disks[%d]", number))
+	c.dropItem(pending, vm, fmt.Sprintf("disks[%d]", number))
 }
 
 // UndoPending drops the pending settings of a VM, and returns them as KEY=VALUE.
-func (c *Change) UndoPending(pair string) (dropped []string) {
-	waiting := c.list(pending, pair)
+func (c *Change) UndoPending(vm string) (dropped []string) {
+	waiting := c.list(pending, vm)
 	for _, key := range sortKeys(waiting) {
-		c.drop(pending, pair, key)
+		c.drop(pending, vm, key)
 		dropped = append(dropped, key+"="+waiting[key])
 	}
 	return dropped
 }
 
 // NoteUndone records what was undone and why, for the status on each host. "" removes the note.
-func (c *Change) NoteUndone(pair, text string) {
-	c.write(joinPath(undone, pair, ""), text, text == "")
+func (c *Change) NoteUndone(vm, text string) {
+	c.write(joinPath(undone, vm, ""), text, text == "")
 }
 
 // ListUndone returns the notes of NoteUndone, by VM.
 func (d Description) ListUndone() map[string]string {
 	all := map[string]string{}
 	for path, e := range d {
-		if pair, is := strings.CutPrefix(path, undone+"/"); is && !e.Gone {
-			all[strings.TrimSuffix(pair, "/")] = e.Value
+		if vm, is := strings.CutPrefix(path, undone+"/"); is && !e.Gone {
+			all[strings.TrimSuffix(vm, "/")] = e.Value
 		}
 	}
 	return all
 }
 
 // HasSetting reports whether the site decides a key, now or from the VM's next start on.
-func (d Description) HasSetting(pair, key string) bool {
-	_, is := d.listTargets(pair)[key]
+func (d Description) HasSetting(vm, key string) bool {
+	_, is := d.listTargets(vm)[key]
 	return is
 }
 
 // isUndo reports whether a key's setting was made by an undo. An edit that corrects the wrong value
 // in the file is then no conflict.
-func (d Description) isUndo(pair, key string) bool {
-	_, waits := d.get(pending, pair, key)
-	e, is := d.get(active, pair, key)
+func (d Description) isUndo(vm, key string) bool {
+	_, waits := d.get(pending, vm, key)
+	e, is := d.get(active, vm, key)
 	return is && !waits && e.By == UndoAuthor
 }
 
 // UndoCard takes away an added network card with which the VM has not started.
-func (c *Change) UndoCard(pair, tapKey string) { c.dropItem(active, pair, tapKey) }
+func (c *Change) UndoCard(vm, tapKey string) { c.dropItem(active, vm, tapKey) }

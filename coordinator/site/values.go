@@ -35,15 +35,15 @@ func sortKeys[M ~map[string]string](m M) []string {
 	})
 }
 
-// readPair returns a host's entry of a VM, as the description has recorded it. It returns nil if
+// readVM returns a host's entry of a VM, as the description has recorded it. It returns nil if
 // there is no entry that this colod can read.
-func (d Description) readPair(host, pair string) *config.Pair {
-	e, ok := d.get(filed, host, pair)
+func (d Description) readVM(host, vm string) *config.Pair {
+	e, ok := d.get(filed, host, vm)
 	if !ok {
 		return nil
 	}
-	p, err := config.CheckPair(pair, []byte(e.Value))
-	if err != nil || p.Name != pair {
+	p, err := config.CheckPair(vm, []byte(e.Value))
+	if err != nil || p.Name != vm {
 		return nil
 	}
 	d.addNewerKeys(host, p)
@@ -52,9 +52,9 @@ func (d Description) readPair(host, pair string) *config.Pair {
 
 // readFile returns what a host's file said last of a VM, or of the site's keys for "". It returns
 // nil if nothing is recorded.
-func (d Description) readFile(host, pair string) values {
-	if pair != "" {
-		if p := d.readPair(host, pair); p != nil {
+func (d Description) readFile(host, vm string) values {
+	if vm != "" {
+		if p := d.readVM(host, vm); p != nil {
 			return listShared(p)
 		}
 		return nil
@@ -75,9 +75,9 @@ func listShared(p *config.Pair) values {
 
 // listTargets returns the settings of a VM as they will be from its next start on: the present
 // settings, with the pending ones laid over them.
-func (d Description) listTargets(pair string) values {
-	v := d.list(active, pair)
-	maps.Copy(v, d.list(pending, pair))
+func (d Description) listTargets(vm string) values {
+	v := d.list(active, vm)
+	maps.Copy(v, d.list(pending, vm))
 	return v
 }
 
@@ -160,8 +160,8 @@ func layOver(p *config.Pair, settings values, images string) (*config.Pair, erro
 
 // isImageName reports whether name has the form that addDisk gives an image of this VM. The check
 // keeps a setting from naming any other file.
-func isImageName(pair, name string) bool {
-	return strings.HasPrefix(name, pair+"-disk") && strings.HasSuffix(name, ".qcow2") && name == filepath.Base(name)
+func isImageName(vm, name string) bool {
+	return strings.HasPrefix(name, vm+"-disk") && strings.HasSuffix(name, ".qcow2") && name == filepath.Base(name)
 }
 
 // findNewProblems returns the first problem of now that was does not have.

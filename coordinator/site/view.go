@@ -90,7 +90,7 @@ func (h *Host) Resolve(d Description) *View {
 	}
 	for _, p := range entries {
 		v.Listed[p.Name] = p.Nodes
-		v.Config.Pairs = append(v.Config.Pairs, *h.ResolvePair(d, p, entries, v))
+		v.Config.Pairs = append(v.Config.Pairs, *h.ResolveVM(d, p, entries, v))
 	}
 	return v
 }
@@ -102,7 +102,7 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	if name == "" || h.findOwn(d, name) != nil {
 		return nil
 	}
-	p := d.readPair(h.File.Node, name)
+	p := d.readVM(h.File.Node, name)
 	if p == nil {
 		return nil
 	}
@@ -138,9 +138,9 @@ func (h *Host) inherit(d Description, name string, others []*config.Pair, v *Vie
 	return p
 }
 
-// ResolvePair returns an entry with its present hosts and settings. It notes in v which settings
+// ResolveVM returns an entry with its present hosts and settings. It notes in v which settings
 // are pending, and which do not fit. others are the entries of the host's VMs.
-func (h *Host) ResolvePair(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
+func (h *Host) ResolveVM(d Description, p *config.Pair, others []*config.Pair, v *View) *config.Pair {
 	listed := *p
 	listed.Nodes, p = d.ListHostsOf(p), &listed
 	settings := d.list(active, p.Name)
@@ -208,16 +208,16 @@ func (h *Host) addAccepted() *config.Config {
 // its entry.
 func listTakenBefore(file *config.Config, d Description) (taken []string) {
 	var refused policy.Refusals
-	for _, name := range d.ListPairs() {
+	for _, name := range d.ListVMs() {
 		for _, kind := range []string{active, pending} {
 			refused = append(refused, policy.Check[policy.Entry](file, policy.Setting, policy.Values(d.list(kind, name)), policy.Values{}, nil)...)
 		}
-		if findPair(file, name) != nil {
+		if findVM(file, name) != nil {
 			continue
 		}
 		// This host has inherited one of these entries, or is a spare for the VM.
 		for _, host := range d.ListHosts(name) {
-			if p := d.readPair(host, name); p != nil {
+			if p := d.readVM(host, name); p != nil {
 				refused = append(refused, policy.Check[policy.Entry](file, policy.Description, p, policy.Values{}, nil)...)
 			}
 		}
@@ -304,12 +304,12 @@ func (d Description) findSection(self, section string) (newest values) {
 // described. running is the spare's present entry, which stays if the other host's entry is missing
 // or refused.
 func (h *Host) ResolveTaken(d Description, from string, running *config.Pair, cards SpareCards, v *View) *config.Pair {
-	p := d.readPair(from, running.Name)
+	p := d.readVM(from, running.Name)
 	if p == nil || h.addAccepted().MakeOwn(p) != nil {
 		return running
 	}
 	p.VM.QEMU, p.VM.Env, p.Fencing = running.VM.QEMU, running.VM.Env, running.Fencing
-	now := h.ResolvePair(d, p, nil, v)
+	now := h.ResolveVM(d, p, nil, v)
 	if err := cards.checkCards(slices.Concat(now.Cards(), cmp.Or(v.Next[p.Name], now).Cards())); err != nil {
 		v.Problems[p.Name] = err
 		delete(v.Next, p.Name)

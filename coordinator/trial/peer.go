@@ -182,15 +182,15 @@ func (n *Trials) answer(ctx context.Context, from string, r *bufio.Reader) (*api
 		return &api.TrialNode{}, n.join(g, ask.Kernel, ask.Initrd, r)
 	}
 	own := n.guest.Load()
-	if own == nil || own.Pair != g.Pair || own.With != from {
+	if own == nil || own.Name != g.Name || own.With != from {
 		if ask.Do == doEnd {
 			return &api.TrialNode{}, nil
 		}
-		return nil, fmt.Errorf("host %s no longer has the VM of trial %s", n.Config.Node, g.Pair)
+		return nil, fmt.Errorf("host %s no longer has the VM of trial %s", n.Config.Node, g.Name)
 	}
 	switch ask.Do {
 	case doMeet:
-		n.Meet(g.Pair, from)
+		n.Meet(g.Name, from)
 		return &api.TrialNode{}, nil
 	case doLook:
 		n.renew()
@@ -202,19 +202,19 @@ func (n *Trials) answer(ctx context.Context, from string, r *bufio.Reader) (*api
 		}
 		return t, err
 	case doLose:
-		return &api.TrialNode{}, n.loseOther(ctx, g.Pair, from)
+		return &api.TrialNode{}, n.loseOther(ctx, g.Name, from)
 	case doKill:
-		return &api.TrialNode{}, n.killHere(ctx, g.Pair)
+		return &api.TrialNode{}, n.killHere(ctx, g.Name)
 	case doEnd:
-		return &api.TrialNode{}, n.drop(g.Pair, false)
+		return &api.TrialNode{}, n.drop(g.Name, false)
 	}
 	return nil, fmt.Errorf("host %s does not know the trial request %q; run the same release of colod on both hosts", n.Config.Node, ask.Do)
 }
 
 // join takes part in the trial that another host begins.
 func (n *Trials) join(g *guest, kernel, initrd int64, files io.Reader) error {
-	if !Is(g.Pair) {
-		return fmt.Errorf("%q is not the name of a trial", g.Pair)
+	if !Is(g.Name) {
+		return fmt.Errorf("%q is not the name of a trial", g.Name)
 	}
 	if !n.changing.TryLock() {
 		return fmt.Errorf("host %s: %w", n.Config.Node, errRuns)
@@ -229,9 +229,9 @@ func (n *Trials) join(g *guest, kernel, initrd int64, files io.Reader) error {
 	}
 	n.changing.Unlock()
 	if err != nil {
-		return errors.Join(err, n.drop(g.Pair, false))
+		return errors.Join(err, n.drop(g.Name, false))
 	}
-	n.Log.Info().Str("pair", g.Pair).Str("with", g.With).Msg("this host takes part in a trial")
+	n.Log.Info().Str("pair", g.Name).Str("with", g.With).Msg("this host takes part in a trial")
 	return nil
 }
 
@@ -243,9 +243,9 @@ func (n *Trials) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error
 		return nil, errNone
 	}
 	n.renew()
-	t := &api.Trial{Full: g.Full, Pair: g.Pair, MAC: g.MAC, IPv4: g.IPv4, IPv6: g.IPv6, Target: g.target(n.bridge(g)).String()}
+	t := &api.Trial{Full: g.Full, Pair: g.Name, MAC: g.MAC, IPv4: g.IPv4, IPv6: g.IPv6, Target: g.target(n.bridge(g)).String()}
 	host, _ := findLinkLocal(n.bridge(g))
-	ask := question{Do: doLook, Guest: &guest{Pair: g.Pair}, Sight: req.Sight, Host: host.WithZone("").String(), Client: req.Client}
+	ask := question{Do: doLook, Guest: &guest{Name: g.Name}, Sight: req.Sight, Host: host.WithZone("").String(), Client: req.Client}
 	if req.On == g.With {
 		ask.Step = req.Step
 	} else if err := n.runStep(ctx, g, req.Step); err != nil {
@@ -280,7 +280,7 @@ func parseAddr(s string) netip.Addr {
 // lookHere returns the state of the trial's VM on this host. With sight it also runs the slower
 // checks of the network. host is the address of the other host's bridge.
 func (n *Trials) lookHere(ctx context.Context, g *guest, sight bool, host string) *api.TrialNode {
-	t, bridge := n.Here(g.Pair, g.With), n.bridge(g)
+	t, bridge := n.Here(g.Name, g.With), n.bridge(g)
 	t.Bridge, t.TimeoutMS = bridge, n.Config.Heartbeat.Timeout.D().Milliseconds()
 	if dev, err := net.InterfaceByName(bridge); err == nil {
 		t.MTU = dev.MTU
@@ -301,11 +301,11 @@ func (n *Trials) lookHere(ctx context.Context, g *guest, sight bool, host string
 	if own, err := findLinkLocal(bridge); err == nil {
 		t.Address = own.WithZone("").String()
 	}
-	t.RecordMS, t.RecordProblem, t.RecordCure = n.tryRecord(ctx, g.Pair)
+	t.RecordMS, t.RecordProblem, t.RecordCure = n.tryRecord(ctx, g.Name)
 	if sight {
 		t.Sight = n.sight(ctx, g, bridge, parseAddr(host))
 	}
-	qemu, _ := n.QEMU(g.Pair)
+	qemu, _ := n.QEMU(g.Name)
 	qctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	t.KVM = runsWithKVM(qctx, qemu)
@@ -326,11 +326,11 @@ func runsWithKVM(ctx context.Context, qemu *platform.Running) *bool {
 }
 
 // tryRecord measures how long the witness takes to write, or finds out why it would not write.
-func (n *Trials) tryRecord(ctx context.Context, pair string) (ms float64, problem, cure string) {
+func (n *Trials) tryRecord(ctx context.Context, vm string) (ms float64, problem, cure string) {
 	ctx, cancel := context.WithTimeout(ctx, n.Config.Arbiter.Limit())
 	defer cancel()
 	began := time.Now()
-	err := n.Witness.Ready(ctx, pair)
+	err := n.Witness.Ready(ctx, vm)
 	ms = tally.MS(time.Since(began))
 	if why := new(witness.NotReadyError); errors.As(err, &why) {
 		return ms, why.Problem, why.Cure
@@ -384,10 +384,10 @@ func (n *Trials) Kill(ctx context.Context) error {
 	if g == nil {
 		return errNone
 	}
-	if _, primary := n.QEMU(g.Pair); primary {
-		return n.killHere(ctx, g.Pair)
+	if _, primary := n.QEMU(g.Name); primary {
+		return n.killHere(ctx, g.Name)
 	}
-	_, err := n.ask(ctx, g.With, question{Do: doKill, Guest: &guest{Pair: g.Pair}})
+	_, err := n.ask(ctx, g.With, question{Do: doKill, Guest: &guest{Name: g.Name}})
 	return err
 }
 

@@ -29,10 +29,10 @@ func (n *Trials) runStep(ctx context.Context, g *guest, step string) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		// The copy continues after the timeout, and the status shows a failure.
-		_ = n.Ask(ctx, g.Pair, pair.OpProtect)
+		_ = n.Ask(ctx, g.Name, pair.OpProtect)
 		return nil
 	case api.TrialMove:
-		return n.Ask(ctx, g.Pair, pair.OpSwitchover)
+		return n.Ask(ctx, g.Name, pair.OpSwitchover)
 	case api.TrialSilence:
 		return n.fallSilent(ctx, g)
 	}
@@ -47,7 +47,7 @@ func (n *Trials) IsSilent() bool { return n != nil && n.silent.Load() }
 // fallSilent waits for their timeout itself, and then asks the other host to treat this one as
 // lost.
 func (n *Trials) fallSilent(ctx context.Context, g *guest) error {
-	running, primary := n.QEMU(g.Pair)
+	running, primary := n.QEMU(g.Name)
 	if running == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
 	}
@@ -59,12 +59,12 @@ func (n *Trials) fallSilent(ctx context.Context, g *guest) error {
 	n.silent.Store(true)
 	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), LongestSilence))
 	_ = qemu.Kill() // otherwise this host would compete for the ownership record
-	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Pair: g.Pair}})
+	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Name: g.Name}})
 	n.silent.Store(false)
 	if err == nil {
-		_, err = n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Pair: g.Pair}})
+		_, err = n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Name: g.Name}})
 	}
-	n.Meet(g.Pair, g.With)
+	n.Meet(g.Name, g.With)
 	return err
 }
 

@@ -63,12 +63,12 @@ const (
 
 // Is reports whether a VM's name is that of a trial. Only the two hosts that the trial names take
 // part in it.
-func Is(pair string) bool { return strings.HasPrefix(pair, prefix) }
+func Is(vm string) bool { return strings.HasPrefix(vm, prefix) }
 
 // guest describes the VM of a trial. Both hosts store it in a file before they create anything for
 // the VM, and keep the file until everything is removed.
 type guest struct {
-	Pair string `json:"pair"`
+	Name string `json:"pair"`
 	With string `json:"with"` // the other host
 	// Config is in the format of config.EncodePair. Each host chooses devices, files and QEMU
 	// itself.
@@ -91,9 +91,9 @@ type Options struct {
 	Identity *certs.Identity
 	Witness  witness.Witness
 
-	// Pairs returns the host's own VMs, which a reload may change. If it is nil, those of Config
+	// VMs returns the host's own VMs, which a reload may change. If it is nil, those of Config
 	// count.
-	Pairs func() []config.Pair
+	VMs func() []config.Pair
 	// Self returns this host's entry for a VM's list of hosts.
 	Self func() config.PairNode
 	// Partner returns the other host: the named one, or else the only one that is connected.
@@ -107,13 +107,13 @@ type Options struct {
 	// Open starts the driver of a VM.
 	Open func(*config.Pair) error
 	// Discard ends a VM's driver, and removes all that the host stores for the VM.
-	Discard func(pair string) error
+	Discard func(vm string) error
 	// Meet reports to a VM's driver that the other host is up, if it is.
-	Meet func(pair, host string)
+	Meet func(vm, host string)
 	// QEMU returns a VM's QEMU on this host, or nil, and whether it is the primary.
-	QEMU func(pair string) (qemu *platform.Running, primary bool)
+	QEMU func(vm string) (qemu *platform.Running, primary bool)
 	// Here returns the state of this host and of the VM on it.
-	Here func(pair, with string) *api.TrialNode
+	Here func(vm, with string) *api.TrialNode
 
 	// Processors, Ask and Lose are for a full trial. Processors returns how many processors both
 	// hosts have; 0 if the other host is not connected.
@@ -192,7 +192,7 @@ func (n *Trials) Begin(ctx context.Context, req api.TrialRequest, files io.Reade
 		if err := n.open(g); err != nil { // last, because this host starts the VM
 			return err
 		}
-		_, err := n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Pair: g.Pair}})
+		_, err := n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Name: g.Name}})
 		return err
 	}
 	if !n.changing.TryLock() {
@@ -207,7 +207,7 @@ func (n *Trials) Begin(ctx context.Context, req api.TrialRequest, files io.Reade
 	if err != nil {
 		return nil, errors.Join(err, n.End(context.WithoutCancel(ctx)))
 	}
-	n.Log.Info().Str("pair", g.Pair).Str("with", g.With).Msg("a trial begins")
+	n.Log.Info().Str("pair", g.Name).Str("with", g.With).Msg("a trial begins")
 	return n.Look(ctx, api.TrialLook{})
 }
 
@@ -227,7 +227,7 @@ func (n *Trials) describe(ctx context.Context, req api.TrialRequest) (*guest, er
 	var id [3]byte
 	rand.Read(id[:]) // never fails (Go 1.24)
 	g := &guest{
-		Pair: prefix + hex.EncodeToString(id[:]), With: with, Bridge: req.Bridge,
+		Name: prefix + hex.EncodeToString(id[:]), With: with, Bridge: req.Bridge,
 		MAC: fmt.Sprintf("52:54:00:%02x:%02x:%02x", id[0], id[1], id[2]),
 		// The range of RFC 3927, without its first and last 256 addresses.
 		IPv4: fmt.Sprintf("169.254.%d.%d", 1+id[1]%254, id[2]),
@@ -255,16 +255,16 @@ func (n *Trials) describe(ctx context.Context, req api.TrialRequest) (*guest, er
 	if g.Full = req.Full; g.Full {
 		vm["smp"], vm["append"] = min(max(n.Processors(with), 2), maxSMP), fmt.Sprint(vm["append"], " colod.blocks=1")
 	}
-	pair := map[string]any{"name": g.Pair, "nodes": list, "vm": vm, "network": map[string]any{"bridge": "br0", "tap": tapName, "mac": g.MAC}}
+	entry := map[string]any{"name": g.Name, "nodes": list, "vm": vm, "network": map[string]any{"bridge": "br0", "tap": tapName, "mac": g.MAC}}
 	if own := n.findModel(); own != nil {
 		vm["machine"], vm["cpu"], vm["accel"] = own.VM.Machine, qmp.WithoutHyperV(own.VM.CPU), own.VM.Accel
-		pair["hold"] = map[string]any{"min": own.Hold.Min, "max": own.Hold.Max}
-		pair["state"] = map[string]any{"encryption": own.State.Encryption, "transport": own.State.Transport}
+		entry["hold"] = map[string]any{"min": own.Hold.Min, "max": own.Hold.Max}
+		entry["state"] = map[string]any{"encryption": own.State.Encryption, "transport": own.State.Transport}
 	}
 	if n.GivesScreen(with) {
 		vm["screen"], vm["args"] = true, []string{"-device", n.chooseDisplay(ctx)}
 	}
-	g.Config, err = json.Marshal(pair)
+	g.Config, err = json.Marshal(entry)
 	return g, err
 }
 
@@ -281,16 +281,16 @@ func (n *Trials) chooseDisplay(ctx context.Context) string {
 	return qmp.ChooseDisplay(vm.Machine, abilities.Machines)
 }
 
-// pair returns the configuration with which this host runs the trial's VM. The description may come
+// decodeConfig returns the configuration with which this host runs the trial's VM. The description may come
 // from another host, so it decides neither which program runs here nor which files that program
 // reads.
-func (n *Trials) pair(g *guest) (*config.Pair, error) {
+func (n *Trials) decodeConfig(g *guest) (*config.Pair, error) {
 	p, err := config.DecodePair("VM of the trial", g.Config, n.bridge(g), tapName)
 	if err != nil {
 		return nil, err
 	}
 	with := p.Peers(n.Config.Node)
-	if !Is(p.Name) || p.Name != g.Pair || len(p.Nodes) != 2 || len(with) != 1 || with[0] != g.With {
+	if !Is(p.Name) || p.Name != g.Name || len(p.Nodes) != 2 || len(with) != 1 || with[0] != g.With {
 		return nil, fmt.Errorf("VM %q of hosts %s is not the VM of a trial of %s and %s", p.Name, strings.Join(with, ", "), n.Config.Node, g.With)
 	}
 	// Only these values need the check, because all other text is replaced below.
@@ -324,11 +324,11 @@ func (n *Trials) pair(g *guest) (*config.Pair, error) {
 // findModel returns the host's first VM, whose settings the VM of a trial gets; nil if the host has
 // none.
 func (n *Trials) findModel() *config.Pair {
-	pairs := n.Pairs()
-	if len(pairs) == 0 {
+	vms := n.VMs()
+	if len(vms) == 0 {
 		return nil
 	}
-	return &pairs[0]
+	return &vms[0]
 }
 
 func (n *Trials) bridge(g *guest) string {
@@ -367,7 +367,7 @@ func (n *Trials) storeFiles(g *guest, kernel, initrd int64, files io.Reader) err
 			return n.explainStorage(err, kernel+initrd)
 		}
 	}
-	_, err := n.pair(g)
+	_, err := n.decodeConfig(g)
 	if err == nil && g.Full {
 		err = os.MkdirAll(filepath.Dir(n.diskPath()), 0o700)
 	}
@@ -396,7 +396,7 @@ func writeFile(path string, from io.Reader, size int64) error {
 
 // open starts the driver of the trial's VM. The caller holds n.changing.
 func (n *Trials) open(g *guest) error {
-	p, err := n.pair(g)
+	p, err := n.decodeConfig(g)
 	if err != nil {
 		return err
 	}
@@ -413,11 +413,11 @@ func (n *Trials) End(ctx context.Context) error {
 	if g == nil {
 		return nil
 	}
-	_, err := n.ask(ctx, g.With, question{Do: doEnd, Guest: &guest{Pair: g.Pair}})
+	_, err := n.ask(ctx, g.With, question{Do: doEnd, Guest: &guest{Name: g.Name}})
 	if err != nil {
 		err = fmt.Errorf("host %s removes its part of the trial automatically, within two minutes of its next start at the latest: %w", g.With, err)
 	}
-	return errors.Join(err, n.drop(g.Pair, true))
+	return errors.Join(err, n.drop(g.Name, true))
 }
 
 // Expire removes the trial's VM if its lease has ended by now.
@@ -428,37 +428,37 @@ func (n *Trials) Expire(now time.Time) error {
 	if g == nil || !n.over(now) {
 		return nil
 	}
-	n.Log.Warn().Str("pair", g.Pair).Msg("the trial's VM is no longer in use, so it is removed")
-	return n.remove(g.Pair, true)
+	n.Log.Warn().Str("pair", g.Name).Msg("the trial's VM is no longer in use, so it is removed")
+	return n.remove(g.Name, true)
 }
 
 // drop removes the trial's VM from this host. last says that the other host has nothing of it any
 // more, so that its records at the witness are removed too.
-func (n *Trials) drop(pair string, last bool) error {
+func (n *Trials) drop(vm string, last bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	if g := n.guest.Load(); g == nil || g.Pair != pair {
+	if g := n.guest.Load(); g == nil || g.Name != vm {
 		return nil
 	}
-	return n.remove(pair, last)
+	return n.remove(vm, last)
 }
 
 // remove does the work of drop. The caller holds n.changing.
-func (n *Trials) remove(pair string, last bool) error {
+func (n *Trials) remove(vm string, last bool) error {
 	if c := n.client.Swap(nil); c != nil {
 		c.stop()
 	}
-	err := errors.Join(n.Discard(pair), os.RemoveAll(filepath.Dir(n.diskPath())))
+	err := errors.Join(n.Discard(vm), os.RemoveAll(filepath.Dir(n.diskPath())))
 	// after a crash of the host, no driver removes these
-	if Is(pair) && pair == filepath.Base(pair) {
+	if Is(vm) && vm == filepath.Base(vm) {
 		for _, dir := range []string{"disks", "pairs", "reports"} {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, pair)))
+			err = errors.Join(err, os.RemoveAll(filepath.Join(n.Config.StateDir, dir, vm)))
 		}
 		// Rmdir removes the directory only if it is empty, and never a link.
 		_ = unix.Rmdir(filepath.Join(n.Config.StateDir, "disks"))
 	}
 	if last {
-		err = errors.Join(err, n.forget(pair))
+		err = errors.Join(err, n.forget(vm))
 	}
 	if err != nil {
 		n.until.Store(time.Now().Add(lease / 2).UnixNano())
@@ -468,17 +468,17 @@ func (n *Trials) remove(pair string, last bool) error {
 		return err
 	}
 	n.guest.Store(nil)
-	n.Log.Info().Str("pair", pair).Msg("the trial is over: its VM and its files are removed")
+	n.Log.Info().Str("pair", vm).Msg("the trial is over: its VM and its files are removed")
 	return nil
 }
 
 // forget removes what the witness stores about the trial's VM.
-func (n *Trials) forget(pair string) error {
+func (n *Trials) forget(vm string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), n.Config.Arbiter.Limit())
 	defer cancel()
-	err := n.Witness.Remove(ctx, pair)
+	err := n.Witness.Remove(ctx, vm)
 	if r, ok := n.Witness.(registry.Registry); ok {
-		err = errors.Join(err, r.ForgetPair(ctx, pair))
+		err = errors.Join(err, r.ForgetVM(ctx, vm))
 	}
 	return err
 }

@@ -31,7 +31,7 @@ type File struct {
 	identity fileIdentity
 }
 
-var pairName = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
+var vmName = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
 
 // maxRecord bounds a record file.
 const maxRecord = 16 << 10
@@ -68,19 +68,19 @@ func (f *File) Parts() []Part { return nil }
 // CertificateEnds returns nil, because a directory shows no certificate.
 func (f *File) CertificateEnds() map[string]time.Time { return nil }
 
-func (f *File) path(pair string) (string, error) {
-	if !pairName().MatchString(pair) {
-		return "", fmt.Errorf("%q is not a valid name for a VM", pair)
+func (f *File) path(vm string) (string, error) {
+	if !vmName().MatchString(vm) {
+		return "", fmt.Errorf("%q is not a valid name for a VM", vm)
 	}
-	return filepath.Join(f.dir, pair+".record"), nil
+	return filepath.Join(f.dir, vm+".record"), nil
 }
 
 // Get reads the record of a VM.
-func (f *File) Get(ctx context.Context, pair string) (Record, error) {
+func (f *File) Get(ctx context.Context, vm string) (Record, error) {
 	if err := ctx.Err(); err != nil {
 		return Record{}, err
 	}
-	path, err := f.path(pair)
+	path, err := f.path(vm)
 	if err != nil {
 		return Record{}, err
 	}
@@ -88,7 +88,7 @@ func (f *File) Get(ctx context.Context, pair string) (Record, error) {
 		return Record{}, err
 	}
 	// Rename replaces the file as a whole, so reading needs no lock.
-	return readRecord(path, pair)
+	return readRecord(path, vm)
 }
 
 // Swap replaces the record of a VM.
@@ -96,7 +96,7 @@ func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 	if err := CheckSwap(prev, next); err != nil {
 		return Record{}, fmt.Errorf("swap record: %w", err)
 	}
-	path, err := f.path(next.Pair)
+	path, err := f.path(next.VM)
 	if err != nil {
 		return Record{}, err
 	}
@@ -108,7 +108,7 @@ func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 	if err := f.identify(); err != nil {
 		return Record{}, err
 	}
-	cur, err := readRecord(path, next.Pair)
+	cur, err := readRecord(path, next.VM)
 	if err != nil {
 		return Record{}, err
 	}
@@ -126,8 +126,8 @@ func (f *File) Swap(ctx context.Context, prev, next Record) (Record, error) {
 
 // Remove deletes the record of a VM. A missing record is no error. Remove takes no lock, because a
 // full file system might refuse the lock file. [Witness] says when a record may be removed.
-func (f *File) Remove(_ context.Context, pair string) error {
-	path, err := f.path(pair)
+func (f *File) Remove(_ context.Context, vm string) error {
+	path, err := f.path(vm)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func encode(r Record) ([]byte, error) {
 }
 
 // decode is the reverse of encode; why is "" when data is a valid record of the VM.
-func decode(data []byte, pair string) (r Record, why string) {
+func decode(data []byte, vm string) (r Record, why string) {
 	lines := strings.Split(string(data), "\n")
 	if lines[0] != RecordFormat {
 		return r, fmt.Sprintf("it does not begin with %q: not a record, or of a newer colod", RecordFormat)
@@ -184,14 +184,14 @@ func decode(data []byte, pair string) (r Record, why string) {
 	if lines[2] != sum {
 		return r, "its checksum is wrong: the file is torn or was edited"
 	}
-	r, err := DecodeRecord([]byte(lines[1]), pair)
+	r, err := DecodeRecord([]byte(lines[1]), vm)
 	if err != nil {
 		return r, err.Error()
 	}
 	return r, ""
 }
 
-func readRecord(path, pair string) (Record, error) {
+func readRecord(path, vm string) (Record, error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Record{}, nil
@@ -207,7 +207,7 @@ func readRecord(path, pair string) (Record, error) {
 	if len(data) > maxRecord {
 		return Record{}, &CorruptError{path, fmt.Sprintf("it is larger than %d bytes", maxRecord)}
 	}
-	r, why := decode(data, pair)
+	r, why := decode(data, vm)
 	if why != "" {
 		return Record{}, &CorruptError{path, why}
 	}

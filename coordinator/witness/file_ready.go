@@ -19,7 +19,7 @@ import (
 
 // Ready checks that a swap would succeed. It locks and reads each VM's record. Then it writes a
 // test file into the directory as a swap does, and removes that file again.
-func (f *File) Ready(ctx context.Context, pairs ...string) error {
+func (f *File) Ready(ctx context.Context, vms ...string) error {
 	// A file system that does not answer blocks its caller, even after the context has ended. So
 	// only one goroutine at a time may access it here.
 	if err := bounded.Poll(ctx, 5*time.Millisecond, func() (bool, error) { return f.trying.CompareAndSwap(false, true), nil }); err != nil {
@@ -27,7 +27,7 @@ func (f *File) Ready(ctx context.Context, pairs ...string) error {
 	}
 	done := make(chan error, 1)
 	go func() {
-		err := f.tryWrite(ctx, pairs)
+		err := f.tryWrite(ctx, vms)
 		f.trying.Store(false)
 		done <- err
 	}()
@@ -39,12 +39,12 @@ func (f *File) Ready(ctx context.Context, pairs ...string) error {
 	}
 }
 
-func (f *File) tryWrite(ctx context.Context, pairs []string) error {
+func (f *File) tryWrite(ctx context.Context, vms []string) error {
 	if err := f.identify(); err != nil {
 		return err
 	}
-	for _, pair := range pairs {
-		path, err := f.path(pair)
+	for _, vm := range vms {
+		path, err := f.path(vm)
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (f *File) tryWrite(ctx context.Context, pairs []string) error {
 			return err
 		}
 		unlock()
-		if _, err := readRecord(path, pair); err != nil {
+		if _, err := readRecord(path, vm); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ func open(t *testing.T) (*File, string) {
 }
 
 func rec(g uint64, primary, secondary string) Record {
-	return Record{Pair: "p", Generation: g, Primary: primary, Secondary: secondary, Reason: "test"}
+	return Record{VM: "p", Generation: g, Primary: primary, Secondary: secondary, Reason: "test"}
 }
 
 func TestSwap(t *testing.T) {
@@ -54,8 +54,8 @@ func TestSwap(t *testing.T) {
 		{second, rec(2, "a", ""), "does not follow"},
 		{second, rec(3, "", ""), "names no primary"},
 		{second, rec(3, "a", "a"), "both primary and secondary"},
-		{second, Record{Pair: "../p", Generation: 3, Primary: "a"}, "two VMs"},
-		{Record{}, Record{Pair: "../p", Generation: 1, Primary: "a"}, "not a valid name for a VM"},
+		{second, Record{VM: "../p", Generation: 3, Primary: "a"}, "two VMs"},
+		{Record{}, Record{VM: "../p", Generation: 1, Primary: "a"}, "not a valid name for a VM"},
 	} {
 		if _, err := f.Swap(ctx, bad.prev, bad.next); err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("%v -> %v: %v, want %q", bad.prev, bad.next, err, bad.want)
@@ -113,7 +113,7 @@ func TestTornAndForeignFiles(t *testing.T) {
 	f, dir := open(t)
 	whole, err := encode(rec(1, "a", ""))
 	must.OK(t, err)
-	other, err := encode(Record{Pair: "q", Generation: 1, Primary: "a"})
+	other, err := encode(Record{VM: "q", Generation: 1, Primary: "a"})
 	must.OK(t, err)
 	path := filepath.Join(dir, "p.record")
 	for _, c := range []struct{ name, text, want string }{

@@ -20,7 +20,7 @@ var recordFields = []string{"pair", "generation", "speaker", "standby", "ended",
 
 // DecodeRecord reads the JSON of a stored ownership record of the named VM. It ignores unknown
 // fields, and refuses a record in which a known field is missing, null or repeated.
-func DecodeRecord(data []byte, pair string) (Record, error) {
+func DecodeRecord(data []byte, vm string) (Record, error) {
 	var r Record
 	var fields map[string]jsontext.Value
 	for _, into := range []any{&r, &fields} {
@@ -33,5 +33,5 @@ func DecodeRecord(data []byte, pair string) (Record, error) {
 			return Record{}, fmt.Errorf("it lacks the field %q", name)
 		}
 	}
-	return r, r.Check(pair)
+	return r, r.Check(vm)
 }

@@ -18,7 +18,7 @@ func TestUnsyncedSwapIsUnknown(t *testing.T) {
 		_, err = f.Get(t.Context(), "g")
 		must.OK(t, err)
 		swap := func() error {
-			_, err := f.Swap(t.Context(), Record{}, Record{Pair: "g", Generation: 1, Primary: "a"})
+			_, err := f.Swap(t.Context(), Record{}, Record{VM: "g", Generation: 1, Primary: "a"})
 			return err
 		}
 		if err := w.Fail(filepath.Join(dir, "*"), swap); err == nil || errors.Is(err, ErrUnknown) {

@@ -17,7 +17,7 @@ import (
 // Record is the ownership record of a VM: it names the primary and the secondary. The zero Record
 // means that the VM has no record yet.
 type Record struct {
-	Pair       string `json:"pair"`       // name of the VM
+	VM         string `json:"pair"`       // name of the VM
 	Generation uint64 `json:"generation"` // from 1, grows with every change
 	Primary    string `json:"speaker"`    // the primary: the host whose output may reach clients
 	Secondary  string `json:"standby"`    // the secondary: the host that may take over; "" = none
@@ -44,10 +44,10 @@ func (r Record) String() string {
 }
 
 // Check reports why r cannot be a record of the named VM.
-func (r Record) Check(pair string) error {
+func (r Record) Check(vm string) error {
 	switch {
-	case r.Pair != pair:
-		return fmt.Errorf("the record belongs to VM %q, not %q", r.Pair, pair)
+	case r.VM != vm:
+		return fmt.Errorf("the record belongs to VM %q, not %q", r.VM, vm)
 	case r.Generation == 0:
 		return errors.New("record has generation 0")
 	case r.Primary == "":
@@ -99,7 +99,7 @@ type Part struct {
 // Witness holds the ownership records. Implementations are safe for use by many goroutines.
 type Witness interface {
 	// Get reads the record of a VM. If there is none, it returns the zero Record and no error.
-	Get(ctx context.Context, pair string) (Record, error)
+	Get(ctx context.Context, vm string) (Record, error)
 	// Swap replaces prev by next if prev is still the record, as a whole. It
 	// returns the record that is current afterwards, with ErrLost if that is
 	// not next, or ErrUnknown if nobody can tell. Any other error means that
@@ -109,11 +109,11 @@ type Witness interface {
 	// Ready reports whether a swap of the VMs' records would be carried out now: the check needs
 	// all that a swap needs, but changes no record. An error that says what an operator can do
 	// about it is a *NotReadyError.
-	Ready(ctx context.Context, pairs ...string) error
+	Ready(ctx context.Context, vms ...string) error
 	// Remove deletes the record of a VM. That is allowed only if no host runs the VM, or will ever
 	// run it again under this name. Without the record, the VM's first host would start the VM
 	// again.
-	Remove(ctx context.Context, pair string) error
+	Remove(ctx context.Context, vm string) error
 	// ExchangeSigns writes the sign of life of host from for host to (package rollcall). It returns
 	// the last sign in the opposite direction, or nil if there is none.
 	ExchangeSigns(ctx context.Context, from, to string, sign []byte) ([]byte, error)
@@ -130,14 +130,14 @@ type Witness interface {
 
 // CheckSwap refuses a swap that no correct caller asks for.
 func CheckSwap(prev, next Record) error {
-	if err := next.Check(next.Pair); err != nil {
+	if err := next.Check(next.VM); err != nil {
 		return err
 	}
 	if next.Generation <= prev.Generation {
 		return fmt.Errorf("generation %d does not follow %d", next.Generation, prev.Generation)
 	}
-	if prev.Exists() && prev.Pair != next.Pair {
-		return fmt.Errorf("records of two VMs, %q and %q", prev.Pair, next.Pair)
+	if prev.Exists() && prev.VM != next.VM {
+		return fmt.Errorf("records of two VMs, %q and %q", prev.VM, next.VM)
 	}
 	return nil
 }

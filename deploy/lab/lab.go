@@ -395,7 +395,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		if err := l.awaitGuest(ctx); err != nil {
 			return nil, err
 		}
-	} else if err := l.startPair(ctx); err != nil {
+	} else if err := l.startVM(ctx); err != nil {
 		return nil, err
 	}
 	l.state.Ready = true

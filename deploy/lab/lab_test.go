@@ -188,7 +188,7 @@ func TestSilent(t *testing.T) {
 	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "nothing on its network for 60 s") || !strings.Contains(err, "--uefi") {
 		t.Error(err)
 	}
-	dir := filepath.Join(l.runDir(HostA), "vm", pairName)
+	dir := filepath.Join(l.runDir(HostA), "vm", vmName)
 	must.OK(t, os.MkdirAll(dir, 0o755))
 	must.OK(t, os.WriteFile(filepath.Join(dir, "console.log"), []byte("Loading\r\n\x1b[2JALERT! /dev/sda1 does not exist.\r\n(initramfs) "), 0o600))
 	if err := explainSilence(time.Minute, l.quoteConsole()).Error(); !strings.Contains(err, "add --scsi\n") || !strings.HasSuffix(err, "\nLoading\n\\x1b[2JALERT! /dev/sda1 does not exist.\n(initramfs)") {

@@ -290,7 +290,7 @@ func explainSilence(after time.Duration, end string) error {
 // quoteConsole returns the last lines of the VM's console on host a, for an error; "" if there are
 // none.
 func (l *Lab) quoteConsole() string {
-	console := filepath.Join(l.runDir(HostA), "vm", pairName, qmp.FileConsole)
+	console := filepath.Join(l.runDir(HostA), "vm", vmName, qmp.FileConsole)
 	if l.state.Native {
 		console = filepath.Join(l.hostDir(HostA), qmp.FileConsole)
 	}

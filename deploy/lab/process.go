@@ -35,7 +35,7 @@ func (l *Lab) FindQEMU(host string) (pid int, err error) {
 	for _, p := range l.processes(host) {
 		// A QEMU that was only unpacked is started by its own loader.
 		isQEMU := strings.HasPrefix(p.exe, "qemu-system-") || strings.HasPrefix(p.exe, "ld-linux") && strings.Contains(p.arg, "/qemu-system-")
-		if isQEMU && strings.Contains(p.arg, l.hostDir(host)+"/") && (l.state.VMs <= 1 || strings.Contains(p.arg, "/"+pairName+"/")) {
+		if isQEMU && strings.Contains(p.arg, l.hostDir(host)+"/") && (l.state.VMs <= 1 || strings.Contains(p.arg, "/"+vmName+"/")) {
 			return p.pid, nil
 		}
 	}

@@ -23,9 +23,9 @@ type Guest struct {
 
 // ListGuests returns all VMs. The lab's status, and the faults of a single VM, are about the first.
 func ListGuests(l *Lab) []Guest {
-	all := []Guest{{pairName, image.GuestIPv4, image.GuestIPv6}}
+	all := []Guest{{vmName, image.GuestIPv4, image.GuestIPv6}}
 	for n := 2; n <= l.state.VMs; n++ {
-		all = append(all, Guest{fmt.Sprint(pairName, n), fmt.Sprint("192.0.2.", 100+n), fmt.Sprint("2001:db8::", 100+n)})
+		all = append(all, Guest{fmt.Sprint(vmName, n), fmt.Sprint("192.0.2.", 100+n), fmt.Sprint("2001:db8::", 100+n)})
 	}
 	return all
 }
@@ -59,8 +59,8 @@ func listEntries(l *Lab, host string, first map[string]any) []map[string]any {
 func ReadPrimaries(ctx context.Context, l *Lab) map[string]Status {
 	all := map[string]Status{}
 	for _, host := range l.Hosts() {
-		pairs, _ := l.readPairs(ctx, host) // a host that is off has no primaries
-		for _, st := range pairs {
+		vms, _ := l.readVMs(ctx, host) // a host that is off has no primaries
+		for _, st := range vms {
 			if st.Speaker == host && st.Generation >= all[st.Pair].Generation {
 				all[st.Pair] = st
 			}

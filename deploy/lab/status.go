@@ -45,8 +45,8 @@ func (l *Lab) get(ctx context.Context, host, path string) (*http.Response, error
 	return resp, nil
 }
 
-// readPairs asks one host's daemon.
-func (l *Lab) readPairs(ctx context.Context, host string) ([]Status, error) {
+// readVMs asks one host's daemon.
+func (l *Lab) readVMs(ctx context.Context, host string) ([]Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	resp, err := l.get(ctx, host, "/v1/status")
@@ -63,16 +63,16 @@ func (l *Lab) readPairs(ctx context.Context, host string) ([]Status, error) {
 
 // hostStatus is what a host reports of the first VM.
 func (l *Lab) hostStatus(ctx context.Context, host string) (*Status, error) {
-	pairs, err := l.readPairs(ctx, host)
+	vms, err := l.readVMs(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	for _, st := range pairs {
-		if st.Pair == pairName {
+	for _, st := range vms {
+		if st.Pair == vmName {
 			return &st, nil
 		}
 	}
-	return nil, fmt.Errorf("ask host %s: it has no VM %q", host, pairName)
+	return nil, fmt.Errorf("ask host %s: it has no VM %q", host, vmName)
 }
 
 // maxEvent is longer than an event, in bytes.
@@ -95,7 +95,7 @@ func (l *Lab) Events(ctx context.Context, host string, fn func(api.Event) bool) 
 		if err != nil {
 			return fmt.Errorf("read events of host %s: %w", host, err)
 		}
-		if e.Pair == pairName && !fn(e) {
+		if e.Pair == vmName && !fn(e) {
 			return nil
 		}
 	}
@@ -143,7 +143,7 @@ func (l *Lab) Checkpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	out, err := exec.CommandContext(ctx, l.state.Program, "checkpoint", pairName, "--socket", l.Socket(st.Speaker)).CombinedOutput()
+	out, err := exec.CommandContext(ctx, l.state.Program, "checkpoint", vmName, "--socket", l.Socket(st.Speaker)).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("take checkpoint: %w: %s", err, strings.TrimSpace(string(out)))
 	}

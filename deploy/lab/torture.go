@@ -629,21 +629,21 @@ func (t *torture) operate(ctx context.Context, s Step, before *Status, sr *StepR
 	said := s.What
 	switch s.What {
 	case opPause:
-		if err = t.lab.Operate(ctx, before.Speaker, "pause", pairName); err == nil {
+		if err = t.lab.Operate(ctx, before.Speaker, "pause", vmName); err == nil {
 			_ = bounded.Sleep(ctx, s.For)
 			if st, serr := t.lab.Status(ctx); serr == nil && st.Speaker != before.Speaker {
 				return said, fmt.Errorf("a paused guest was taken for a dead one: %s speaks: %s", st.Speaker, st.Reason)
 			}
-			err = t.lab.Operate(ctx, before.Speaker, "resume", pairName)
+			err = t.lab.Operate(ctx, before.Speaker, "resume", vmName)
 		}
 	case opSwitchover:
-		err = t.lab.Operate(ctx, before.Speaker, "migrate", pairName)
+		err = t.lab.Operate(ctx, before.Speaker, "migrate", vmName)
 	case opMigrate:
 		to := t.victim(roleSpare, before)
 		said += " to " + to
-		err = t.lab.Operate(ctx, before.Speaker, "migrate", pairName, "--to", to)
+		err = t.lab.Operate(ctx, before.Speaker, "migrate", vmName, "--to", to)
 	default:
-		err = t.lab.Operate(ctx, before.Speaker, s.What, pairName)
+		err = t.lab.Operate(ctx, before.Speaker, s.What, vmName)
 	}
 	if err != nil && s.Away != "" {
 		sr.Note, err = "refused while the arbiter was away: "+err.Error(), nil

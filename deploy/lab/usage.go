@@ -40,10 +40,10 @@ func NewUsageLog() *UsageLog { return &UsageLog{by: map[string][]usageSample{}} 
 
 // Sample looks at the daemons of all hosts once.
 func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
-	pair := l.Hosts()
-	if len(pair) > 2 {
+	vm := l.Hosts()
+	if len(vm) > 2 {
 		if st, err := l.Status(ctx); err == nil {
-			pair = []string{st.Speaker, st.Standby}
+			vm = []string{st.Speaker, st.Standby}
 		}
 	}
 	for _, host := range l.Hosts() {
@@ -51,7 +51,7 @@ func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
 		if err != nil {
 			continue
 		}
-		s := usageSample{pid: pid, spare: !slices.Contains(pair, host)}
+		s := usageSample{pid: pid, spare: !slices.Contains(vm, host)}
 		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		s.fds = len(fds)
 		tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))

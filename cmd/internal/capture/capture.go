@@ -67,7 +67,7 @@ func Compare(ctx context.Context, primary, secondary string, opt Options, show f
 
 // Converted says what of a recording was written as a capture.
 type Converted struct {
-	Pair   string `json:"pair"`
+	VM     string `json:"pair"`
 	File   string `json:"file"`
 	Frames int    `json:"frames"`
 	Whole  bool   `json:"whole"` // false: the recording ended early

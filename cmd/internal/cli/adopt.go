@@ -40,7 +40,7 @@ colod itself must not run this VM yet: shut that one down, or set vm.adopt.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			name, err := c.onePair(ctx, args)
+			name, err := c.oneVM(ctx, args)
 			if err != nil {
 				return err
 			}
@@ -122,7 +122,7 @@ refused. --force ends them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			name, err := c.onePair(ctx, args)
+			name, err := c.oneVM(ctx, args)
 			if err != nil {
 				return err
 			}

@@ -106,7 +106,7 @@ Without FILE, the VM is backed up there now, into _requested, which pushes out n
 			if o.To = args[len(args)-1]; all {
 				return c.finishBackups(c.backupRunner().TakeAll(ctx, o))
 			}
-			o.Pair = args[0]
+			o.VM = args[0]
 			return c.backup(ctx, o)
 		},
 	}
@@ -214,7 +214,7 @@ func (c *backupReporter) ShowOutcome(g backup.Outcome) {
 	case g.Error != "":
 		fmt.Fprintf(c.err, "colod: %s\n", termsafe.Text(g.Error))
 	case g.Skipped != "":
-		fmt.Fprintf(c.out, "%s: skipped, because %s\n", safe(g.Pair), termsafe.Line(g.Skipped))
+		fmt.Fprintf(c.out, "%s: skipped, because %s\n", safe(g.VM), termsafe.Line(g.Skipped))
 	default:
 		c.showBackup(g.Result)
 	}

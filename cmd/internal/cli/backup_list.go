@@ -77,7 +77,7 @@ func (c *cli) findBackups(ctx context.Context, name string, dirs []string) ([]ap
 
 func (c *cli) listAllBackups(ctx context.Context, vms []api.OverviewGuest) error {
 	type listed struct {
-		Pair string `json:"pair"`
+		VM string `json:"pair"`
 		api.BackupOutcome
 	}
 	return listForAllVMs(c, vms, backupColumns, func(st *api.PairStatus) ([]api.BackupOutcome, error) {

@@ -36,7 +36,7 @@ func (c *cli) addBootCD(cmd *cobra.Command) *cobra.Command {
 
 // insertBootCD returns when the VM's hosts have the image, and would boot it.
 func (c *cli) insertBootCD(ctx context.Context, args []string, file string) error {
-	name, err := c.onePair(ctx, args)
+	name, err := c.oneVM(ctx, args)
 	if err != nil {
 		return err
 	}

@@ -54,8 +54,8 @@ type cloned struct {
 	Size   int64  `json:"size"` // the size that a VM sees, in bytes
 }
 
-func (c snapshotCommands) clone(ctx context.Context, pair, name, to string) error {
-	s, err := c.findSnapshot(ctx, pair, name)
+func (c snapshotCommands) clone(ctx context.Context, vm, name, to string) error {
+	s, err := c.findSnapshot(ctx, vm, name)
 	if err != nil {
 		return err
 	}
@@ -68,9 +68,9 @@ func (c snapshotCommands) clone(ctx context.Context, pair, name, to string) erro
 	for _, d := range s.Disks {
 		path := to
 		if into {
-			path = filepath.Join(to, fmt.Sprintf("%s-disk%d.%s", pair, d.Disk, d.Format))
+			path = filepath.Join(to, fmt.Sprintf("%s-disk%d.%s", vm, d.Disk, d.Format))
 		}
-		if err := c.cloneDisk(ctx, pair, name, d, path); err != nil {
+		if err := c.cloneDisk(ctx, vm, name, d, path); err != nil {
 			if errors.Is(err, context.Canceled) {
 				err = errors.New("interrupted")
 			}
@@ -93,7 +93,7 @@ func (c snapshotCommands) clone(ctx context.Context, pair, name, to string) erro
 }
 
 // cloneDisk writes one image. It gets its name when it is complete, and replaces nothing.
-func (c snapshotCommands) cloneDisk(ctx context.Context, pair, name string, d api.SnapshotDisk, path string) (err error) {
+func (c snapshotCommands) cloneDisk(ctx context.Context, vm, name string, d api.SnapshotDisk, path string) (err error) {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, fmt.Errorf("%s exists: choose another name", path))
 	}
@@ -102,7 +102,7 @@ func (c snapshotCommands) cloneDisk(ctx context.Context, pair, name string, d ap
 		return err
 	}
 	defer os.Remove(f.Name())
-	err = c.client().ReadSnapshot(ctx, pair, name, d, f)
+	err = c.client().ReadSnapshot(ctx, vm, name, d, f)
 	if err == nil {
 		err = f.Sync()
 	}

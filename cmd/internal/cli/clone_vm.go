@@ -38,7 +38,7 @@ Ctrl-C during the copy of the disks leaves nothing behind.`,
 				c.printJSON(clone)
 				return nil
 			}
-			fmt.Fprintf(c.out, "%s: runs as a clone of %s as of %s\n", clone.Pair, safe(clone.Source), clone.Time.Local().Format(time.DateTime))
+			fmt.Fprintf(c.out, "%s: runs as a clone of %s as of %s\n", clone.VM, safe(clone.Source), clone.Time.Local().Format(time.DateTime))
 			for _, note := range clone.Notes {
 				c.note("%s", note)
 			}

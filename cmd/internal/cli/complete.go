@@ -15,11 +15,11 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// completePairs makes the shell complete the names of VMs wherever a
+// completeVMs makes the shell complete the names of VMs wherever a
 // command takes one.
-func (c *cli) completePairs(cmd *cobra.Command) {
+func (c *cli) completeVMs(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
-		c.completePairs(sub)
+		c.completeVMs(sub)
 	}
 	if (strings.Contains(cmd.Use, "VM") || strings.Contains(cmd.Use, "PAIR") || strings.Contains(cmd.Use, "HOST")) && cmd.ValidArgsFunction == nil {
 		cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -37,7 +37,7 @@ func completeArgument(c *cli, cmd *cobra.Command, args []string, begun string) (
 	ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second)
 	defer cancel()
 	if strings.Contains(word, "VM") || strings.Contains(word, "PAIR") {
-		all = c.pairNames(ctx, begun)
+		all = c.vmNames(ctx, begun)
 	}
 	switch {
 	case cmd.Name() == "set" && len(all) == 0:
@@ -78,9 +78,9 @@ func completeKey(ofVM bool, begun string) (all []cobra.Completion) {
 	return all
 }
 
-// pairNames are the VMs of the site whose names begin so, with their
+// vmNames are the VMs of the site whose names begin so, with their
 // state; none when it does not answer soon.
-func (c *cli) pairNames(ctx context.Context, begun string) []cobra.Completion {
+func (c *cli) vmNames(ctx context.Context, begun string) []cobra.Completion {
 	if ctx == nil {
 		ctx = context.Background()
 	}

@@ -11,7 +11,7 @@ import (
 	"colod/internal/test/must"
 )
 
-func TestPairsAreCompleted(t *testing.T) {
+func TestVMsAreCompleted(t *testing.T) {
 	d := newFakeDaemon(t)
 	for _, args := range [][]string{
 		{"status", ""}, {"top", "guest"}, {"events", ""}, {"checkpoint", ""}, {"failover", ""}, {"shutdown", ""}, {"report", "list", ""},

@@ -45,7 +45,7 @@ With --check it changes nothing, and says whether this host can run the VM.`,
 			if err != nil {
 				return fmt.Errorf("read the entry: %w", err)
 			}
-			change, err := configfile.AddPair(cmd.Context(), file, string(entry), replace, check)
+			change, err := configfile.AddVM(cmd.Context(), file, string(entry), replace, check)
 			if err != nil {
 				return usageError(err)
 			}
@@ -58,7 +58,7 @@ With --check it changes nothing, and says whether this host can run the VM.`,
 					fmt.Fprintf(c.out, "%s: %s: %s; %s\n", f.Level, f.Check, termsafe.Line(f.What), termsafe.Line(f.Cure))
 				}
 			}
-			return c.changedConfig(change, "has VM "+change.Pair)
+			return c.changedConfig(change, "has VM "+change.VM)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", defaultConfig, "configuration file")
@@ -80,7 +80,7 @@ It does not shut the VM down, and warns if it still runs.`,
 		Example: "  colod config remove web1",
 		Args:    rangeArgs(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			change, err := configfile.RemovePair(file, args[0])
+			change, err := configfile.RemoveVM(file, args[0])
 			if err != nil {
 				return usageError(err)
 			}
@@ -89,7 +89,7 @@ It does not shut the VM down, and warns if it still runs.`,
 				return nil
 			}
 			c.warnIfRunning(cmd.Context(), change)
-			return c.changedConfig(change, "no longer has VM "+change.Pair)
+			return c.changedConfig(change, "no longer has VM "+change.VM)
 		},
 	}
 	c.socketFlag(cmd)
@@ -102,7 +102,7 @@ It does not shut the VM down, and warns if it still runs.`,
 func (c *cli) warnIfRunning(ctx context.Context, change *configfile.Change) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	st, err := c.daemon().FetchPairStatus(ctx, change.Pair)
+	st, err := c.daemon().FetchVMStatus(ctx, change.VM)
 	if err != nil || st.Node != change.Host {
 		return
 	}

@@ -40,7 +40,7 @@ the window, run stty rows 50 cols 160 in the VM.`,
 				return usageError(errors.New("a console is text; omit --json"))
 			}
 			ctx := cmd.Context()
-			name, err := c.answeringPair(ctx, args)
+			name, err := c.answeringVM(ctx, args)
 			if err != nil {
 				return err
 			}
@@ -55,6 +55,6 @@ the window, run stty rows 50 cols 160 in the VM.`,
 	return cmd
 }
 
-func (c *cli) newConsole(pair string) *console.Guest {
-	return &console.Guest{Daemon: c.daemon(), Pair: pair, Out: c.out, Err: c.err}
+func (c *cli) newConsole(vm string) *console.Guest {
+	return &console.Guest{Daemon: c.daemon(), Name: vm, Out: c.out, Err: c.err}
 }

@@ -31,7 +31,7 @@ console showed before the latest one. Each host keeps the last 5 crashes of its 
 		Example: "  colod crashes web1\n  colod crashes web1 --id \"$id\"     # an ID from the list\n  colod crashes web1 --screen crash.png",
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := c.answeringPair(cmd.Context(), args)
+			name, err := c.answeringVM(cmd.Context(), args)
 			if err != nil {
 				return err
 			}
@@ -96,12 +96,12 @@ func (c vmCommands) showCrashes(ctx context.Context, p *api.PairStatus, id, pict
 }
 
 // savePicture writes to a file that does not exist yet.
-func (c vmCommands) savePicture(ctx context.Context, pair, id, path string) error {
+func (c vmCommands) savePicture(ctx context.Context, vm, id, path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return fmt.Errorf("save the picture: %w", err)
 	}
-	err = client.MarkUnreachable(c.client().CrashFile(ctx, pair, id, "screen.png", f))
+	err = client.MarkUnreachable(c.client().CrashFile(ctx, vm, id, "screen.png", f))
 	if err = errors.Join(err, f.Close()); err != nil {
 		_ = os.Remove(path)
 		return err

@@ -39,7 +39,7 @@ func (c *cli) diskListCommand() *cobra.Command {
 			} else if here {
 				return c.listHostInventory(file)
 			}
-			name, err := c.onePair(cmd.Context(), args)
+			name, err := c.oneVM(cmd.Context(), args)
 			if err != nil {
 				return err
 			}
@@ -203,7 +203,7 @@ func (c *cli) enlargeDisk(ctx context.Context, change api.SiteChange, timeout ti
 }
 
 func (c *cli) resizeDisks(ctx context.Context, args []string, timeout time.Duration) error {
-	name, err := c.onePair(ctx, args)
+	name, err := c.oneVM(ctx, args)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ colod also compares them once a week. The setting verify.every changes that inte
 func (c *cli) verifyDisks(ctx context.Context, args []string, req api.VerifyRequest) error {
 	ctx, stop := untilHangup(ctx)
 	defer stop()
-	name, err := c.answeringPair(ctx, args)
+	name, err := c.answeringVM(ctx, args)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ them. So while the VM is unprotected, repair asks for the VM's name, or needs --
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			name, err := c.answeringPair(ctx, args)
+			name, err := c.answeringVM(ctx, args)
 			if err != nil {
 				return err
 			}
@@ -160,7 +160,7 @@ them. So while the VM is unprotected, repair asks for the VM's name, or needs --
 // confirmRepair asks before each repair that may overwrite images. The daemon lets only the repair
 // of an unprotected VM do that. --yes is no answer, because a script that retries would give it too.
 func (c *cli) confirmRepair(ctx context.Context, in io.Reader, name string) (mayOverwrite bool, err error) {
-	st, err := c.daemon().FindPairStatus(ctx, name)
+	st, err := c.daemon().FindVMStatus(ctx, name)
 	if err != nil {
 		return false, err
 	}

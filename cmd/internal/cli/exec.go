@@ -102,7 +102,7 @@ func (c *cli) execInVM(ctx context.Context, vm string, req api.ExecRequest, time
 		defer cancel()
 	}
 	// If this question fails, it is certain that the command was not started.
-	if _, err := c.daemon().FindPairStatus(ctx, vm); err != nil {
+	if _, err := c.daemon().FindVMStatus(ctx, vm); err != nil {
 		return nil, err
 	}
 	result, err := c.client().Exec(ctx, vm, req)

@@ -41,7 +41,7 @@ func TestExportAsksWitness(t *testing.T) {
 		{"b", "--force", "names host b", exitOK},
 		{"a", "--yes", "colod delete", exitOK},
 	} {
-		last, err = store.Swap(t.Context(), last, witness.Record{Pair: "guest1", Generation: last.Generation + 1, Primary: c.ranOn, Ended: true})
+		last, err = store.Swap(t.Context(), last, witness.Record{VM: "guest1", Generation: last.Generation + 1, Primary: c.ranOn, Ended: true})
 		must.OK(t, err)
 		var said bytes.Buffer
 		to := t.TempDir()
@@ -59,7 +59,7 @@ func TestExportAsksWitness(t *testing.T) {
 func TestInventoryWithoutADaemon(t *testing.T) {
 	need.QEMU(t)
 	dir, store := writeExportedHost(t)
-	_, err := store.Swap(t.Context(), witness.Record{}, witness.Record{Pair: "guest1", Generation: 1, Primary: "a", Ended: true})
+	_, err := store.Swap(t.Context(), witness.Record{}, witness.Record{VM: "guest1", Generation: 1, Primary: "a", Ended: true})
 	must.OK(t, err)
 	expect := func(exit int, says string, args ...string) {
 		t.Helper()

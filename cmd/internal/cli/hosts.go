@@ -62,12 +62,12 @@ func printHosts(w io.Writer, cl *api.Cluster) {
 				runs = append(runs, p.Name+"(secondary)")
 			}
 		}
-		pairs := strings.Join(runs, ",")
+		vms := strings.Join(runs, ",")
 		if cl.Problem != "" {
-			pairs = "unknown"
+			vms = "unknown"
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%s/%s\t%s\n", safe(n.Name), link, safe(n.Address), safe(n.QEMU),
-			safe(strings.Join(n.Accel, ",")), n.CPUs, usertext.FormatSize(n.MemFree), usertext.FormatSize(n.MemTotal), safe(pairs))
+			safe(strings.Join(n.Accel, ",")), n.CPUs, usertext.FormatSize(n.MemFree), usertext.FormatSize(n.MemTotal), safe(vms))
 	}
 	tw.Flush()
 	for _, n := range cl.Nodes {

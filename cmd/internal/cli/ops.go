@@ -38,14 +38,14 @@ func (c *cli) daemon() client.Socket { return client.Socket(c.socket) }
 // VM's status may be another host's.
 func (c *cli) fetchStatus(ctx context.Context, args []string) (*api.NodeStatus, error) {
 	if len(args) == 1 {
-		return c.daemon().FindPairStatus(ctx, args[0])
+		return c.daemon().FindVMStatus(ctx, args[0])
 	}
 	return c.daemon().FetchStatus(ctx)
 }
 
 // hasVM reports whether the site has a VM of this name. It is false if the daemon does not answer.
 func (c *cli) hasVM(ctx context.Context, name string) bool {
-	_, err := c.daemon().FindPairStatus(ctx, name)
+	_, err := c.daemon().FindVMStatus(ctx, name)
 	return err == nil
 }
 
@@ -89,8 +89,8 @@ func unfinished(err error, what string, timeout time.Duration) error {
 	return client.MarkUnreachable(fmt.Errorf("%s: %w", what, err))
 }
 
-// onePair is the VM that a command is about: the named one, or the only one.
-func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
+// oneVM is the VM that a command is about: the named one, or the only one.
+func (c *cli) oneVM(ctx context.Context, args []string) (string, error) {
 	if len(args) == 1 {
 		return args[0], nil
 	}
@@ -111,15 +111,15 @@ func (c *cli) onePair(ctx context.Context, args []string) (string, error) {
 	return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
 }
 
-// answeringPair is onePair for a question whose answer may take any time. A daemon that hangs is
+// answeringVM is oneVM for a question whose answer may take any time. A daemon that hangs is
 // noticed before.
-func (c *cli) answeringPair(ctx context.Context, args []string) (string, error) {
+func (c *cli) answeringVM(ctx context.Context, args []string) (string, error) {
 	if len(args) == 1 {
 		if _, err := c.fetchStatus(ctx, nil); err != nil {
 			return "", err
 		}
 	}
-	return c.onePair(ctx, args)
+	return c.oneVM(ctx, args)
 }
 
 // opCommand is a command that asks the daemon for an operation on a VM. Further flags may fill
@@ -187,7 +187,7 @@ to the audit log.`,
 			if !force {
 				return c.askFor(cmd.Context(), args, pair.OpFailover, api.OpRequest{}, timeout)
 			}
-			name, err := c.onePair(cmd.Context(), args)
+			name, err := c.oneVM(cmd.Context(), args)
 			if err != nil {
 				return err
 			}

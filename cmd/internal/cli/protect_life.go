@@ -32,7 +32,7 @@ func (r *protectReporter) awaitNewVM(ctx context.Context, in *protect.Installer,
 		if err := protect.WaitForPoll(ctx); err != nil {
 			return unfinished(err, "protect "+in.Name, timeout)
 		}
-		if now, err := in.FetchPair(ctx); err == nil {
+		if now, err := in.FetchVM(ctx); err == nil {
 			p = now
 		} else if errors.Is(err, api.ErrLostContact) {
 			return unfinished(err, "protect "+in.Name, timeout)

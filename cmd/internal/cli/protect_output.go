@@ -107,7 +107,7 @@ func (r *protectReporter) followProtection(ctx context.Context, in *protect.Inst
 	defer fmt.Fprint(r.err, clear)
 	shown := ""
 	for {
-		p, err := in.FetchPair(ctx)
+		p, err := in.FetchVM(ctx)
 		if err == nil && p.Protected() {
 			return p, nil
 		} else if errors.Is(err, api.ErrLostContact) {

@@ -150,8 +150,8 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				hosts[len(hosts)-1].QEMU = s.read("qemu-" + name)
 			}
 		}
-		pairs := []registry.Pair{{Name: "elsewhere", Record: witness.Record{Generation: 3, Primary: "b"}}}
-		answer = api.Cluster{Node: "a", Nodes: hosts, Pairs: pairs}
+		vms := []registry.Pair{{Name: "elsewhere", Record: witness.Record{Generation: 3, Primary: "b"}}}
+		answer = api.Cluster{Node: "a", Nodes: hosts, Pairs: vms}
 	} else {
 		st := api.NodeStatus{Node: "a"}
 		cfg, err := config.LoadToExtend(filepath.Join(s.dir, "a.yaml"))

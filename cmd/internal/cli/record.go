@@ -38,7 +38,7 @@ The file contains the VM's traffic. Keep it as secret as that.`,
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), length+time.Minute)
 			defer cancel()
-			name, err := c.answeringPair(ctx, args)
+			name, err := c.answeringVM(ctx, args)
 			if err != nil {
 				return err
 			}

@@ -72,7 +72,7 @@ YAML with the key tolerances, as in the configuration.`,
 				return fmt.Errorf("replay %s: %w", args[0], err)
 			}
 			for i, r := range found {
-				r.Number, r.Node, r.Pair = uint64(i+1), res.Header.Host, res.Header.Pair
+				r.Number, r.Node, r.Pair = uint64(i+1), res.Header.Host, res.Header.VM
 			}
 			return c.showReplay(res, opt, found)
 		},
@@ -103,7 +103,7 @@ func (c *cli) convertRecording(ctx context.Context, from, to string) error {
 func (c *cli) showReplay(res *recording.Result, opt recording.Options, found []*report.Report) error {
 	if c.json {
 		out := map[string]any{
-			"pair": res.Header.Pair, "node": res.Header.Host, "started": res.Header.Started, "whole": res.Whole, "events": res.Events,
+			"pair": res.Header.VM, "node": res.Header.Host, "started": res.Header.Started, "whole": res.Whole, "events": res.Events,
 			"length_ms": res.Length.Milliseconds(), "took_ms": res.Took.Milliseconds(), "recorded": res.Recorded, "replayed": res.Replayed,
 		}
 		if !opt.Other {
@@ -114,7 +114,7 @@ func (c *cli) showReplay(res *recording.Result, opt recording.Options, found []*
 		}
 		c.printJSON(out)
 	} else {
-		fmt.Fprintf(c.out, "VM %s on host %s at %s: %s in %d events, replayed in %s, %.0f times as fast\n", report.Clean(res.Header.Pair, 64),
+		fmt.Fprintf(c.out, "VM %s on host %s at %s: %s in %d events, replayed in %s, %.0f times as fast\n", report.Clean(res.Header.VM, 64),
 			report.Clean(res.Header.Host, 64), res.Header.Started.Format(time.RFC3339), res.Length.Round(time.Millisecond), res.Events,
 			res.Took.Round(time.Millisecond), res.Length.Seconds()/max(res.Took.Seconds(), 1e-6))
 		if !res.Whole {

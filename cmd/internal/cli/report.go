@@ -109,7 +109,7 @@ func (f *reportFlags) read(ctx context.Context, c *cli, args []string, filter re
 		}
 		return err
 	}
-	name, err := c.answeringPair(ctx, args)
+	name, err := c.answeringVM(ctx, args)
 	if err != nil {
 		return err
 	}
@@ -363,10 +363,10 @@ func (f *reportFlags) summarize(ctx context.Context, c *cli, args []string, with
 	if err != nil || f.dir != "" {
 		return s, err
 	}
-	if s.Pair, err = c.onePair(ctx, args); err != nil {
+	if s.VM, err = c.oneVM(ctx, args); err != nil {
 		return s, err
 	}
-	if st, err := c.client().ReportStats(ctx, s.Pair); err == nil {
+	if st, err := c.client().ReportStats(ctx, s.VM); err == nil {
 		var names []string
 		for _, t := range st.Tolerances {
 			names = append(names, t.Name)
@@ -374,8 +374,8 @@ func (f *reportFlags) summarize(ctx context.Context, c *cli, args []string, with
 		s.MarkInForce(names)
 	}
 	if s.Gaps = f.gaps; withCost && f.until == "" && f.last == 0 {
-		s.Protection, err = c.protectionCost(ctx, s.Pair, f.since, filter.Since)
-		s.Verdict = s.Protection.judge(s.Pair)
+		s.Protection, err = c.protectionCost(ctx, s.VM, f.since, filter.Since)
+		s.Verdict = s.Protection.judge(s.VM)
 	}
 	return s, err
 }
@@ -440,7 +440,7 @@ others it prints the command that adds it.`,
 				return err
 			}
 			if apply {
-				return c.applySuggestions(cmd.Context(), s.Pair, s.Suggestions)
+				return c.applySuggestions(cmd.Context(), s.VM, s.Suggestions)
 			}
 			if c.json {
 				c.printJSON(map[string]any{"version": report.Version, "suggestions": s.Suggestions})
@@ -466,7 +466,7 @@ func (c *cli) reportStats() *cobra.Command {
 		Example: `  colod report stats web1 --json`,
 		Args:    rangeArgs(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := c.answeringPair(cmd.Context(), args)
+			name, err := c.answeringVM(cmd.Context(), args)
 			if err != nil {
 				return err
 			}

@@ -108,7 +108,7 @@ func TestReplayCommand(t *testing.T) {
 	dir := t.TempDir()
 	cfg := compare.Config{Key: [16]byte{1}}
 	e := compare.NewObserved(cfg)
-	w := recording.NewWriter(recording.Header{Host: "a", Pair: "guest1"}, cfg, e.Snapshot(nil), 1e9, 1e18)
+	w := recording.NewWriter(recording.Header{Host: "a", VM: "guest1"}, cfg, e.Snapshot(nil), 1e9, 1e18)
 	e.SetObserver(w)
 	for i := range int64(100) {
 		e.Tick(1e9 + i*1e6)

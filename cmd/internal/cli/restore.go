@@ -58,7 +58,7 @@ There the VM gets new MAC addresses if this site has the original.
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
+			return c.vmNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
 		},
 	}
 	c.socketFlag(cmd)
@@ -124,7 +124,7 @@ func (r *restoreUser) ConfirmPlan(ctx context.Context, plan string) error {
 	if r.o.Check {
 		return nil
 	}
-	return r.confirm(ctx, r.cmd.InOrStdin(), "", r.job.Pair, r.yes)
+	return r.confirm(ctx, r.cmd.InOrStdin(), "", r.job.VM, r.yes)
 }
 
 func (r *restoreUser) showPlan(plan string) {
@@ -133,7 +133,7 @@ func (r *restoreUser) showPlan(plan string) {
 	if b.IsChosen {
 		which = ", the newest for " + termsafe.Line(r.path)
 	}
-	fmt.Fprintf(r.out, "Backup of %s as of %s%s\n", safe(cmp.Or(b.Pair, "an unnamed VM")), b.Time.Local().Format("2006-01-02 15:04:05"), which)
+	fmt.Fprintf(r.out, "Backup of %s as of %s%s\n", safe(cmp.Or(b.VM, "an unnamed VM")), b.Time.Local().Format("2006-01-02 15:04:05"), which)
 	for _, d := range b.Disks {
 		verdict := "not verified"
 		if d.Verified {
@@ -167,12 +167,12 @@ func (r *restoreUser) ProtectImage(image *protect.Source, o protect.Options) err
 
 func (r *restoreUser) ShowOutcome(text string) error {
 	if replaced := r.job.Replaced; replaced != nil {
-		r.reportKill(r.job.Pair, replaced.Killed)
+		r.reportKill(r.job.VM, replaced.Killed)
 	}
 	if r.json {
 		r.printJSON(r.job.Result)
 		return nil
 	}
-	_, err := fmt.Fprintf(r.out, "%s: %s\n", r.job.Pair, text)
+	_, err := fmt.Fprintf(r.out, "%s: %s\n", r.job.VM, text)
 	return err
 }

@@ -128,7 +128,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		return run(append([]string{"restore", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}, args...)...)
 	}
 	a, b := s.read("a.yaml"), s.read("b.yaml")
-	for _, c := range []struct{ fault, pair, flag, want string }{
+	for _, c := range []struct{ fault, vm, flag, want string }{
 		{"none", "web1", "--check", "52:54:00:c0:ff:ee"},
 		{"none", "web1", "--check", "Nothing is changed now. Without --check:\nweb1 is made"},
 		{"none", "web1", "--json", "add --yes"},
@@ -137,9 +137,9 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		{"fail-apply", "web1", "--yes", "the tap is taken"},
 	} {
 		s.write(c.fault, "")
-		code, said := restore(c.pair, filepath.Join(backups, "web1"), c.flag)
+		code, said := restore(c.vm, filepath.Join(backups, "web1"), c.flag)
 		left, _ := filepath.Glob(in("images/*"))
-		if (code == exitOK) != (c.flag == "--check" && c.pair == "web1") || !strings.Contains(said, c.want) || len(left) > 0 || s.read("a.yaml") != a || s.read("b.yaml") != b {
+		if (code == exitOK) != (c.flag == "--check" && c.vm == "web1") || !strings.Contains(said, c.want) || len(left) > 0 || s.read("a.yaml") != a || s.read("b.yaml") != b {
 			t.Errorf("%+v: exit status %d, left %q, %s", c, code, left, said)
 		}
 		must.OK(t, os.Remove(in(c.fault)))

@@ -31,7 +31,7 @@ func (c *cli) shutDown(cmd *cobra.Command, args []string, op pair.Op, req api.Op
 	timeout, _ := cmd.Flags().GetDuration("timeout") // each of these commands has it
 	lookup, cancel := context.WithTimeout(cmd.Context(), min(timeout, client.AnswerTimeout))
 	defer cancel()
-	name, err := c.onePair(lookup, args)
+	name, err := c.oneVM(lookup, args)
 	if err != nil {
 		return nil, err
 	}

@@ -113,25 +113,25 @@ func (c *cli) snapshotProgress() (tell func(api.SnapshotProgress), end func()) {
 	}, bar.end
 }
 
-func (c snapshotCommands) takeSnapshot(ctx context.Context, pair string, req api.SnapshotRequest) error {
+func (c snapshotCommands) takeSnapshot(ctx context.Context, vm string, req api.SnapshotRequest) error {
 	ctx, stop := untilHangup(ctx)
 	defer stop()
 	if _, err := c.fetchStatus(ctx, nil); err != nil {
 		return err
 	}
 	tell, end := c.snapshotProgress()
-	s, err := c.client().TakeSnapshot(ctx, pair, req, tell)
+	s, err := c.client().TakeSnapshot(ctx, vm, req, tell)
 	end()
 	switch {
 	case errors.Is(err, context.Canceled):
-		return fmt.Errorf("snapshot of %s: interrupted; nothing is left of it", pair)
+		return fmt.Errorf("snapshot of %s: interrupted; nothing is left of it", vm)
 	case err != nil:
-		return client.MarkUnreachable(fmt.Errorf("snapshot of %s: %w", pair, err))
+		return client.MarkUnreachable(fmt.Errorf("snapshot of %s: %w", vm, err))
 	case c.json:
 		c.printJSON(s)
 		return nil
 	}
-	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", pair, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
+	fmt.Fprintf(c.out, "%s: snapshot %s, %s, on %s\n", vm, safe(s.Name), usertext.FormatSize(uint64(s.Bytes)), safe(strings.Join(s.Nodes, " and ")))
 	if s.Missing != "" {
 		fmt.Fprintf(c.err, "not on the other host yet, colod tries again while the VM is protected: %s\n", termsafe.Foreign(s.Missing))
 	}
@@ -190,9 +190,9 @@ func (c snapshotCommands) snapshotListCommand() *cobra.Command {
 	return cmd
 }
 
-func (c snapshotCommands) listSnapshots(pair string, all []api.Snapshot) error {
+func (c snapshotCommands) listSnapshots(vm string, all []api.Snapshot) error {
 	if len(all) == 0 {
-		_, err := fmt.Fprintf(c.out, "%s has no snapshots\n", pair)
+		_, err := fmt.Fprintf(c.out, "%s has no snapshots\n", vm)
 		return err
 	}
 	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
@@ -206,7 +206,7 @@ func (c snapshotCommands) listSnapshots(pair string, all []api.Snapshot) error {
 // listAllSnapshots asks for each VM's details, which any host of the site can get.
 func (c snapshotCommands) listAllSnapshots(ctx context.Context, vms []api.OverviewGuest) error {
 	type listed struct {
-		Pair string `json:"pair"`
+		VM string `json:"pair"`
 		api.Snapshot
 	}
 	return listForAllVMs(c.cli, vms, snapshotColumns, func(st *api.PairStatus) ([]api.Snapshot, error) {
@@ -258,17 +258,17 @@ Then colod protects it again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := untilHangup(cmd.Context())
 			defer stop()
-			pair, name := args[0], args[1]
-			s, err := c.findSnapshot(ctx, pair, name)
+			vm, name := args[0], args[1]
+			s, err := c.findSnapshot(ctx, vm, name)
 			if err != nil {
 				return err
 			}
 			warning := fmt.Sprintf("%s will be shut down, and gets its disks as they were on %s. What was written since is kept as a snapshot.",
-				pair, s.Time.Local().Format("2006-01-02 at 15:04:05"))
-			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), warning, pair, yes); err != nil {
+				vm, s.Time.Local().Format("2006-01-02 at 15:04:05"))
+			if err := c.confirm(cmd.Context(), cmd.InOrStdin(), warning, vm, yes); err != nil {
 				return err
 			}
-			return c.rollback(ctx, pair, name, req)
+			return c.rollback(ctx, vm, name, req)
 		},
 	}
 	c.socketFlag(cmd)
@@ -279,17 +279,17 @@ Then colod protects it again.`,
 	return cmd
 }
 
-func (c snapshotCommands) findSnapshot(ctx context.Context, pair, name string) (*api.Snapshot, error) {
+func (c snapshotCommands) findSnapshot(ctx context.Context, vm, name string) (*api.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, client.AnswerTimeout)
 	defer cancel()
-	all, err := c.client().Snapshots(ctx, pair)
+	all, err := c.client().Snapshots(ctx, vm)
 	if err != nil {
-		return nil, client.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, pair, err))
+		return nil, client.ExplainTimeout(fmt.Errorf("look for snapshot %s of %s: %w", name, vm, err))
 	}
 	if s := chooseSnapshot(all, name); s != nil {
 		return s, nil
 	}
-	return nil, fmt.Errorf("%s has no snapshot %q; colod snapshot list %s shows its snapshots", pair, name, pair)
+	return nil, fmt.Errorf("%s has no snapshot %q; colod snapshot list %s shows its snapshots", vm, name, vm)
 }
 
 // chooseSnapshot returns the snapshot that the daemon uses for a name, or nil. Until the hosts have
@@ -304,32 +304,32 @@ func chooseSnapshot(all []api.Snapshot, name string) (found *api.Snapshot) {
 	return found
 }
 
-func (c snapshotCommands) rollback(ctx context.Context, pair, name string, req api.RollbackRequest) error {
+func (c snapshotCommands) rollback(ctx context.Context, vm, name string, req api.RollbackRequest) error {
 	tell, end := c.snapshotProgress()
-	kept, err := c.client().Rollback(ctx, pair, name, req, tell)
+	kept, err := c.client().Rollback(ctx, vm, name, req, tell)
 	end()
 	switch {
 	case errors.Is(err, context.Canceled):
-		return fmt.Errorf("rollback of %s: interrupted; if the VM was being shut down already, colod carries on: see colod status", pair)
+		return fmt.Errorf("rollback of %s: interrupted; if the VM was being shut down already, colod carries on: see colod status", vm)
 	case err != nil:
-		return client.MarkUnreachable(fmt.Errorf("rollback of %s: %w", pair, err))
+		return client.MarkUnreachable(fmt.Errorf("rollback of %s: %w", vm, err))
 	case c.json:
 		c.printJSON(kept)
 		return nil
 	}
-	c.reportKill(pair, kept.Killed)
+	c.reportKill(vm, kept.Killed)
 	if kept.Booted != "" {
 		fmt.Fprintf(c.err, "the VM has booted, because it cannot continue with the memory of the snapshot: %s\n", termsafe.Foreign(kept.Booted))
 	}
 	_, err = fmt.Fprintf(c.out, "%s: the disks are those of snapshot %s; to undo this: colod snapshot rollback %s %s\n",
-		pair, name, pair, safe(kept.Name))
+		vm, name, vm, safe(kept.Name))
 	return err
 }
 
 // snapshotNames completes a VM and one of its snapshots.
 func (c snapshotCommands) snapshotNames(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) == 0 {
-		return c.pairNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
+		return c.vmNames(cmd.Context(), begun), cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second)
 	defer cancel()

@@ -27,8 +27,8 @@ func TestHealthyStatusIsOnlyTables(t *testing.T) {
 	}
 }
 
-// TestFailedPartsWithoutPairs: a new or spare host shows what is wrong with it.
-func TestFailedPartsWithoutPairs(t *testing.T) {
+// TestFailedPartsWithoutVMs: a new or spare host shows what is wrong with it.
+func TestFailedPartsWithoutVMs(t *testing.T) {
 	st := clitest.NewStatus()
 	st.Supervision = []api.SupervisedPart{{Part: "certificate", State: "failed", Reason: "the key is unreadable"}, {Part: "listen", State: "ok", Reason: "fine"}}
 	socket := serveAnswer(t, clitest.NewSite(st))

@@ -29,7 +29,7 @@ each VM's primary. Up and down select a VM, q quits.`,
 				return usageError(errors.New("top has no JSON; use colod status --json --watch"))
 			}
 			if len(args) == 1 {
-				o.Pair = args[0]
+				o.VM = args[0]
 			}
 			o.Terminal = c.terminal()
 			return top.Run(cmd.Context(), c.daemon(), c.out, o)

@@ -130,7 +130,7 @@ not answer. colod run ends with 78 if the configuration is wrong.`,
 			usual(cmd, args)
 		}
 	})
-	c.completePairs(root)
+	c.completeVMs(root)
 	addWaiting(c, root)
 	acceptTypedDurations(root)
 	addCommonFlags(root)

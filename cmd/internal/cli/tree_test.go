@@ -86,7 +86,7 @@ func recordRequests(t *testing.T, vms ...string) (socket string, take func() str
 			mu.Lock()
 			seen = append(seen, r.Method+" "+strings.TrimPrefix(r.URL.Path, "/v1/")+" "+string(text))
 			mu.Unlock()
-			answer = clitest.NewPair(vms[0])
+			answer = clitest.NewVM(vms[0])
 		case strings.HasSuffix(r.URL.Path, "/snapshots"):
 			answer = []api.Snapshot{{Name: "monday"}}
 		}
@@ -173,7 +173,7 @@ func TestVMWithAVerbsName(t *testing.T) {
 // TestNotesOfSurprisingVerbs: the note names the wanted command, and stays out of what scripts
 // read.
 func TestNotesOfSurprisingVerbs(t *testing.T) {
-	paused := clitest.NewPair("web1")
+	paused := clitest.NewVM("web1")
 	paused.Paused = true
 	socket := serveAnswer(t, paused)
 	for line, want := range map[string]string{

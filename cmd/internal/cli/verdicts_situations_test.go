@@ -32,10 +32,10 @@ func newSimHost(name, other, role string) *simHost {
 	year := situationStart.AddDate(1, 0, 0)
 	h.sample = metrics.Snapshot{
 		Host: name, CertExpires: year, EtcdExpires: map[string]time.Time{"w:2379": year}, Peers: h.Peers,
-		Parts: []api.SupervisedPart{{Part: "arbiter", State: "ok"}}, Pairs: []metrics.Pair{{Status: h.PairStatus}},
+		Parts: []api.SupervisedPart{{Part: "arbiter", State: "ok"}}, VMs: []metrics.VM{{Status: h.PairStatus}},
 	}
-	h.sample.Pairs[0].Traffic.Delay = new(loghist.Hist)
-	h.sample.Pairs[0].Reports.Tolerances = []api.ToleranceUses{{Name: "date"}}
+	h.sample.VMs[0].Traffic.Delay = new(loghist.Hist)
+	h.sample.VMs[0].Reports.Tolerances = []api.ToleranceUses{{Name: "date"}}
 	return h
 }
 
@@ -144,13 +144,13 @@ var situations = []struct {
 	{"the VM is released", "", end("released")},
 	{"a backup failed on host b", "ColodBackupFailed", func(_, b *simHost) { b.LastBackup = &api.BackupOutcome{Time: situationStart, Error: "no space"} }},
 	{"two backups are missing", "ColodBackupOverdue", func(a, _ *simHost) { a.BackupOverdue = "the last is 3 days old" }},
-	{"roles change often", "ColodRolesChanged", func(a, b *simHost) { a.Generation++; b.Generation++; a.sample.Pairs[0].Faults++ }},
+	{"roles change often", "ColodRolesChanged", func(a, b *simHost) { a.Generation++; b.Generation++; a.sample.VMs[0].Faults++ }},
 	{"it is moved often on request", "", func(a, b *simHost) { a.Generation++; b.Generation++ }},
 	{"many checkpoints", "ColodManyCheckpoints", func(a, _ *simHost) { a.Checkpoints.Count += 80 }},
-	{"long pauses", "ColodStandsStill", func(a, _ *simHost) { a.sample.Pairs[0].Took.Stop.Add(time.Second) }},
-	{"clients wait long", "ColodSlowRelease", func(a, _ *simHost) { a.sample.Pairs[0].Traffic.Delay.Add(time.Second) }},
-	{"b loses frames", "ColodFramesLost", func(_, b *simHost) { b.sample.Pairs[0].Traffic.InputLost++ }},
-	{"a tolerance hides too much", "ColodToleranceHidesTooMuch", func(a, _ *simHost) { a.sample.Pairs[0].Reports.Tolerances[0].Followed++ }},
+	{"long pauses", "ColodStandsStill", func(a, _ *simHost) { a.sample.VMs[0].Took.Stop.Add(time.Second) }},
+	{"clients wait long", "ColodSlowRelease", func(a, _ *simHost) { a.sample.VMs[0].Traffic.Delay.Add(time.Second) }},
+	{"b loses frames", "ColodFramesLost", func(_, b *simHost) { b.sample.VMs[0].Traffic.InputLost++ }},
+	{"a tolerance hides too much", "ColodToleranceHidesTooMuch", func(a, _ *simHost) { a.sample.VMs[0].Reports.Tolerances[0].Followed++ }},
 	{"the VM's clock is behind", "ColodGuestClockBehind", func(a, _ *simHost) { a.TimeLostMS = 17000 }},
 	{"b's storage is nearly full", "ColodStorageLow", func(_, b *simHost) { b.fail("storage", "/var has 1 GiB free") }},
 	{"one network path is silent", "ColodPathLost", func(a, _ *simHost) { a.Peers[0].Paths[1].Up = false }},

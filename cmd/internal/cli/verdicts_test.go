@@ -183,7 +183,7 @@ func checkHost(t *testing.T, o *api.Overview) (shown, metric string) {
 		}
 	}
 	w := httptest.NewRecorder()
-	sample := metrics.Snapshot{Pairs: []metrics.Pair{{Status: &o.Guests[0].Status}}}
+	sample := metrics.Snapshot{VMs: []metrics.VM{{Status: &o.Guests[0].Status}}}
 	metrics.Handler(metrics.NewRegistry(func() metrics.Snapshot { return sample }, nil)).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	if want := fmt.Sprintf(`colod_pair_verdict{code=%q,level=%q,pair="web1"} 1`, v.Code, v.Level); !strings.Contains(w.Body.String(), want) {
 		t.Errorf("on %s, the metrics lack %s", o.Node, want)

@@ -29,7 +29,7 @@ func (c *cli) askFor(ctx context.Context, args []string, op pair.Op, req api.OpR
 func (c *cli) runOperation(ctx context.Context, args []string, op pair.Op, req api.OpRequest, timeout time.Duration) (*api.PairStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	name, err := c.onePair(ctx, args)
+	name, err := c.oneVM(ctx, args)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ first make sure that its QEMU has ended there. A VM that was deleted needs --cre
 		"  colod start web1\n  colod start web1 --create\n  colod start web1 --force")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if req.Force {
-			name, err := c.onePair(cmd.Context(), args)
+			name, err := c.oneVM(cmd.Context(), args)
 			if err != nil {
 				return err
 			}

@@ -42,7 +42,7 @@ vm.args: -device virtio-tablet-pci.`,
 				return usageError(errors.New("--unix cannot be used with --port or --viewer"))
 			}
 			ctx := cmd.Context()
-			name, err := c.answeringPair(ctx, args)
+			name, err := c.answeringVM(ctx, args)
 			if err != nil {
 				return err
 			}

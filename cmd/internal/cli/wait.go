@@ -60,7 +60,7 @@ func addWaiting(c *cli, cmd *cobra.Command) {
 		}
 		lookup, cancel := context.WithTimeout(cmd.Context(), findAskLimit(cmd))
 		defer cancel()
-		name, err := c.onePair(lookup, args[:min(len(args), 1)])
+		name, err := c.oneVM(lookup, args[:min(len(args), 1)])
 		if err != nil && c.isContactLost.Load() && !f.Changed("keep") {
 			return err
 		} else if err != nil || strings.Contains(name, "=") { // the command explains what is wrong

@@ -18,7 +18,7 @@ func TestWaiting(t *testing.T) {
 	for flags, refusal := range map[string]string{"": "", "--no-wait": "nothing was done", "--timeout 1s": "has not ended within 1s"} {
 		var polls, begunAt atomic.Int32
 		socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var answer any = clitest.NewPair("web1")
+			var answer any = clitest.NewVM("web1")
 			if strings.HasSuffix(r.URL.Path, "/checkpoint") {
 				begunAt.Store(polls.Load())
 			} else if strings.HasSuffix(r.URL.Path, "/wait") && (polls.Add(1) < 3 || refusal != "") {
@@ -36,7 +36,7 @@ func TestWaiting(t *testing.T) {
 // TestMovesDoNotWaitForBackups: Pacemaker and the playbooks move a VM within a time limit.
 func TestMovesDoNotWaitForBackups(t *testing.T) {
 	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = clitest.NewPair("web1")
+		var answer any = clitest.NewVM("web1")
 		var q hostapi.WaitRequest
 		if json.NewDecoder(r.Body).Decode(&q) == nil && slices.Contains(q.For, hostapi.Backup) {
 			answer = hostapi.WaitAnswer{Busy: "a backup is under way"}

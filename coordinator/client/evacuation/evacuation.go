@@ -207,7 +207,7 @@ func (j *Job) requestUntil(ctx context.Context, name string, patience time.Durat
 			}
 			i := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == name })
 			if i < 0 { // a spare forgets a VM that has left it
-				if st, err = j.daemon.FindPairStatus(ctx, name); err == nil {
+				if st, err = j.daemon.FindVMStatus(ctx, name); err == nil {
 					i = 0
 				} else if !client.IsDeleted(err) {
 					return fmt.Errorf("%w; run the command again when all hosts answer", err)

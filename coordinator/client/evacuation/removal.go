@@ -318,7 +318,7 @@ func (r *Removal) awaitSnapshots(ctx context.Context, now *api.PairStatus, wante
 		all, listErr := r.daemon.NewClient().Snapshots(ctx, name)
 		// The list has the secondary's snapshots only while the VM is protected. So it counts only
 		// if the protection has lasted.
-		after, err := r.daemon.FindPairStatus(ctx, name)
+		after, err := r.daemon.FindVMStatus(ctx, name)
 		isDeleted := client.IsDeleted(err)
 		if err != nil && !isDeleted {
 			return fmt.Errorf("check that %s is still protected: %w", name, err)

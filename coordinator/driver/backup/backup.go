@@ -40,12 +40,12 @@ import (
 
 // Options are what the backups of a VM need from the VM's driver.
 type Options struct {
-	// Pair and Host are the names of the VM and of this host.
-	Pair, Host string
-	VMDir      string       // QEMU's run directory
-	Sock       string       // socket of QEMU's NBD server; "": the usual one in VMDir
-	Layout     *disk.Layout // nil: colod manages no disks of the VM
-	Log        zerolog.Logger
+	// VM and Host are the names of the VM and of this host.
+	VM, Host string
+	VMDir    string       // QEMU's run directory
+	Sock     string       // socket of QEMU's NBD server; "": the usual one in VMDir
+	Layout   *disk.Layout // nil: colod manages no disks of the VM
+	Log      zerolog.Logger
 
 	Config      *config.Pair
 	OutcomePath string                // file that stores the last regular backup's outcome
@@ -140,7 +140,7 @@ func (k *Backups) Backup(ctx context.Context, req api.BackupRequest, at platform
 	case state == pair.Syncing:
 		return api.WithCode(api.CodeTemporary, errors.New("the VM is being copied to the other host; a backup can begin when the VM is protected, see colod status"))
 	}
-	b := &backup{ID: rand.Text(), Pair: k.Pair, Node: k.Host, Machine: true, began: time.Now(), qemu: qemu, stop: stop}
+	b := &backup{ID: rand.Text(), Pair: k.VM, Node: k.Host, Machine: true, began: time.Now(), qemu: qemu, stop: stop}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	defer b.cancel(nil)
 	// The snapshot of a backup that has just ended may still be in QEMU. Wait for its removal.

@@ -54,7 +54,7 @@ func backedUp(t *testing.T, dies string) (k *Backups, turns *sync.Mutex, wait fu
 	var work sync.WaitGroup
 	turns = new(sync.Mutex)
 	return &Backups{
-		Pair: "g", Ctx: t.Context(), Go: work.Go, QEMU: func() *platform.Running { return qemu }, Agent: func() *agent.Client { return nil },
+		VM: "g", Ctx: t.Context(), Go: work.Go, QEMU: func() *platform.Running { return qemu }, Agent: func() *agent.Client { return nil },
 		Layout: &disk.Layout{Dir: dir, Disks: []disk.Disk{{Path: filepath.Join(dir, "image"), Format: disk.Raw, Kind: disk.Replicated, Size: 1 << 20}}},
 		Turns: func(_ time.Duration, job func(platform.Turn)) error {
 			turns.Lock()

@@ -30,7 +30,7 @@ func TestBackupOfStoppedVM(t *testing.T) {
 	must.OK(t, exec.Command("qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, image).Run())
 	var started atomic.Bool
 	k := &Backups{
-		Pair: "g", Host: "a", Ctx: t.Context(), QEMU: func() *platform.Running { return nil }, CheckImages: func() error { return nil },
+		VM: "g", Host: "a", Ctx: t.Context(), QEMU: func() *platform.Running { return nil }, CheckImages: func() error { return nil },
 		Layout: &disk.Layout{Dir: dir, Disks: []disk.Disk{
 			// it grows at the next start
 			{Path: image, Format: disk.QCOW2, Kind: disk.Replicated, Size: 2 << 20},

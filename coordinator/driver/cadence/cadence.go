@@ -35,7 +35,7 @@ type Cadence struct {
 	// checkpoint.max_pause asks for. Any goroutine may read it.
 	Relaxed atomic.Bool
 
-	pair          atomic.Pointer[config.Pair]
+	vmConfig      atomic.Pointer[config.Pair]
 	data          platform.GuestPath
 	mode          *mode.Controller
 	pace          *pace.Controller
@@ -62,7 +62,7 @@ type Cadence struct {
 // New returns a Cadence that begins in the configured mode.
 func New(p *config.Pair, data platform.GuestPath) *Cadence {
 	c := &Cadence{data: data, mode: mode.New(describeMode(p)), pace: pace.New(describePace(p))}
-	c.pair.Store(p)
+	c.vmConfig.Store(p)
 	return c
 }
 
@@ -81,7 +81,7 @@ func describePace(p *config.Pair) pace.Config {
 // Reconfigure takes changed settings; see Checkpoint for what it returns. A controller whose
 // settings have changed measures from the start again.
 func (c *Cadence) Reconfigure(p *config.Pair) (interval, talking time.Duration) {
-	old := c.pair.Swap(p)
+	old := c.vmConfig.Swap(p)
 	if describeMode(old) != describeMode(p) {
 		c.mode = mode.New(describeMode(p))
 		c.leaving = c.leaving || c.decision.Buffered
@@ -114,7 +114,7 @@ const probePart = 3
 // whether the epoch after it is buffered. The VM may run ahead unless that would break a bound on
 // the clients' wait.
 func (c *Cadence) PlanCheckpoint() (runsAhead, isBuffered bool) {
-	e, bound := c.watch.epoch.Load(), c.pair.Load().Epoch.LatencyBound.D()
+	e, bound := c.watch.epoch.Load(), c.vmConfig.Load().Epoch.LatencyBound.D()
 	surges := e != nil && c.watch.surge.Load() == e.number
 	isTight := c.decision.Buffered && bound != 0 && c.took > bound/boundPart
 	// The VM stays paused if it would change too much memory meanwhile (Brakes), during a surge or
@@ -178,7 +178,7 @@ func (c *Cadence) updatePace(now, took time.Duration, state uint64) {
 	c.Relaxed.Store(c.pace.Relaxed)
 	next := epoch{
 		number: 1, allowed: c.pace.Allowed(), carried: state + c.details.Zeros*pageSize, ahead: c.ahead,
-		horizon: cmp.Or(c.details.Usual, c.pair.Load().Checkpoint.IdleInterval.D(), usualInterval),
+		horizon: cmp.Or(c.details.Usual, c.vmConfig.Load().Checkpoint.IdleInterval.D(), usualInterval),
 	}
 	if e := c.watch.epoch.Load(); e != nil {
 		next.number, next.began, next.forced = e.number+1, e.began+max(now-c.last-took+c.details.Ahead, 0), e.forced
@@ -211,13 +211,13 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 	}
 	c.decision = dec
 	interval = c.pace.Interval()
-	if probe := c.pair.Load().Checkpoint.MaxPause.D() / probePart; c.probing && probe > 0 {
+	if probe := c.vmConfig.Load().Checkpoint.MaxPause.D() / probePart; c.probing && probe > 0 {
 		interval = min(cmp.Or(interval, probe), probe)
 	}
 	if !dec.Buffered {
 		return interval, 0
 	}
-	if c.pair.Load().Epoch.LatencyBound != 0 { // output has waited since the VM resumed
+	if c.vmConfig.Load().Epoch.LatencyBound != 0 { // output has waited since the VM resumed
 		dec.Interval = max(dec.Interval-c.ahead, dec.Interval/boundPart)
 	}
 	return c.pace.Bound(dec.Quiet), c.pace.Bound(dec.Interval)
@@ -227,7 +227,7 @@ func (c *Cadence) set(dec mode.Decision) (interval, talking time.Duration) {
 // checkpoint has to begin at once to stay within checkpoint.max_pause. due gets a function for the
 // goroutine of the pair machine, which reports whether the checkpoint is still due.
 func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func() bool)) {
-	if c.pair.Load().Checkpoint.MaxPause == 0 || m.Size() < stratum {
+	if c.vmConfig.Load().Checkpoint.MaxPause == 0 || m.Size() < stratum {
 		return
 	}
 	err := c.watch.run(ctx, m, func(number uint32) {
@@ -244,4 +244,4 @@ func (c *Cadence) WatchMemory(ctx context.Context, m Memory, due func(still func
 func (c *Cadence) SlowedPercent() int { return int(c.slowed.Load()) }
 
 // Mode is the mode for the status. It is called on any goroutine.
-func (c *Cadence) Mode() string { return c.pair.Load().Mode }
+func (c *Cadence) Mode() string { return c.vmConfig.Load().Mode }

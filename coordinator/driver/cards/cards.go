@@ -26,16 +26,16 @@ type Cards struct {
 
 // NewCards prepares the cards of a VM, but opens nothing yet. events is called with each event of a
 // data path and the index of its card.
-func NewCards(p platform.Platform, pair *config.Pair, log zerolog.Logger, events func(card int, ev proxy.Event)) *Cards {
-	if len(pair.Cards()) == 1 {
-		w := &Network{Platform: p, Pair: pair, Log: log, Events: func(ev proxy.Event) { events(0, ev) }}
+func NewCards(p platform.Platform, vm *config.Pair, log zerolog.Logger, events func(card int, ev proxy.Event)) *Cards {
+	if len(vm.Cards()) == 1 {
+		w := &Network{Platform: p, VMConfig: vm, Log: log, Events: func(ev proxy.Event) { events(0, ev) }}
 		return &Cards{all: []*Network{w}, data: w}
 	}
-	j := newJoint(len(pair.Cards()), events)
+	j := newJoint(len(vm.Cards()), events)
 	c := &Cards{data: j, joint: j}
-	for i, n := range pair.Cards() {
+	for i, n := range vm.Cards() {
 		c.all = append(c.all, &Network{
-			Platform: p, Pair: pair.Card(i), Log: log.With().Str("tap", n.Tap).Logger(), Events: func(ev proxy.Event) { j.event(i, ev) },
+			Platform: p, VMConfig: vm.Card(i), Log: log.With().Str("tap", n.Tap).Logger(), Events: func(ev proxy.Event) { j.event(i, ev) },
 		})
 	}
 	j.cards = c.all
@@ -54,7 +54,7 @@ func (c *Cards) Name(card int) string {
 	if len(c.all) == 1 {
 		return ""
 	}
-	return c.all[card].Pair.Network.HardwareAddr().String()
+	return c.all[card].VMConfig.Network.HardwareAddr().String()
 }
 
 // ByMAC returns the card with a MAC address. "" stands for the VM's only card.
@@ -63,10 +63,10 @@ func (c *Cards) ByMAC(mac string) (*Network, error) {
 		return c.all[0], nil
 	}
 	want, err := net.ParseMAC(mac)
-	pair := c.all[0].Pair.Name
+	vm := c.all[0].VMConfig.Name
 	var macs []string
 	for _, w := range c.all {
-		own := w.Pair.Network.HardwareAddr()
+		own := w.VMConfig.Network.HardwareAddr()
 		if err == nil && bytes.Equal(want, own) {
 			return w, nil
 		}
@@ -74,9 +74,9 @@ func (c *Cards) ByMAC(mac string) (*Network, error) {
 	}
 	all := strings.Join(macs, ", ")
 	if mac == "" {
-		return nil, fmt.Errorf("VM %s has several network cards, and one can be recorded at a time: name it by its MAC address (%s)", pair, all)
+		return nil, fmt.Errorf("VM %s has several network cards, and one can be recorded at a time: name it by its MAC address (%s)", vm, all)
 	}
-	return nil, fmt.Errorf("VM %s has no network card %q; it has %s", pair, mac, all)
+	return nil, fmt.Errorf("VM %s has no network card %q; it has %s", vm, mac, all)
 }
 
 // Silences returns how many checkpoints were taken because the secondary did not send on a card
@@ -103,7 +103,7 @@ func (c *Cards) do(fn func(*Network) error) error {
 // meanwhile.
 func (c *Cards) Open(on func(card int, own string) (tap string, running bool)) error {
 	for i, w := range c.all {
-		tap, running := w.Pair.Network.Tap, false
+		tap, running := w.VMConfig.Network.Tap, false
 		if on != nil {
 			tap, running = on(i, tap)
 		}
@@ -126,7 +126,7 @@ func (c *Cards) Open(on func(card int, own string) (tap string, running bool)) e
 // that no QEMU runs.
 func (c *Cards) UseOwn() error {
 	return c.do(func(w *Network) error {
-		if err := w.Use(w.Pair.Network.Tap, false); err != nil {
+		if err := w.Use(w.VMConfig.Network.Tap, false); err != nil {
 			return err
 		}
 		if gone, _ := w.Keep(); gone { // Watch reports all other faults
@@ -141,7 +141,7 @@ func (c *Cards) UseForeign(taps []string) error {
 	for i, w := range c.all {
 		if err := w.Use(taps[i], true); err != nil {
 			for _, w := range c.all[:i] {
-				err = errors.Join(err, w.Use(w.Pair.Network.Tap, false))
+				err = errors.Join(err, w.Use(w.VMConfig.Network.Tap, false))
 			}
 			return err
 		}

@@ -44,7 +44,7 @@ func (w *Network) Keep() (gone bool, err error) {
 		err = errors.Join(err, w.data.Replug(ctx))
 	}
 	if repairs != "" {
-		w.Log.Warn().Str("bridge", w.Pair.Network.Bridge).Msg("somebody has changed the VM's network devices, and colod has repaired them: " + repairs)
+		w.Log.Warn().Str("bridge", w.VMConfig.Network.Bridge).Msg("somebody has changed the VM's network devices, and colod has repaired them: " + repairs)
 		w.data.Announce()
 	}
 	if err != nil {
@@ -77,7 +77,7 @@ func (w *Network) Renew() error {
 	if err := w.closePath(); err != nil {
 		w.Log.Warn().Err(err).Msg("cannot remove all of the VM's former network devices")
 	}
-	if err := w.Open(w.Pair.Network.Tap, false); err != nil {
+	if err := w.Open(w.VMConfig.Network.Tap, false); err != nil {
 		w.renewErr, w.renewedAt = err, time.Now()
 		return err
 	}
@@ -90,7 +90,7 @@ func (w *Network) Renew() error {
 // isOwnTapGone reports whether the path is on the configuration's tap, and that tap was deleted.
 // The caller holds w.mu.
 func (w *Network) isOwnTapGone() bool {
-	if w.path == nil || w.tap != w.Pair.Network.Tap {
+	if w.path == nil || w.tap != w.VMConfig.Network.Tap {
 		return false
 	}
 	_, _, err := w.path.Repair()

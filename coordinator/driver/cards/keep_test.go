@@ -50,7 +50,7 @@ func TestFailedRenewalIsReportedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		host := &fragileHost{Platform: &platformtest.Platform{}}
-		card := &Network{Platform: host, Pair: &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}}
+		card := &Network{Platform: host, VMConfig: &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}}
 		must.OK(t, card.Open("vm0", false))
 		w := &Watch{
 			Cards: &Cards{all: []*Network{card}}, Log: zerolog.New(&log),
@@ -80,7 +80,7 @@ func TestFailedRenewalIsReportedAndRetried(t *testing.T) {
 // The data path opens its sockets again after another program has deleted the uplink.
 func TestDeletedUplinkIsRepaired(t *testing.T) {
 	host := &platformtest.Platform{}
-	card := &Network{Platform: host, Pair: &config.Pair{Name: "g"}}
+	card := &Network{Platform: host, VMConfig: &config.Pair{Name: "g"}}
 	must.OK(t, card.Open("vm0", false))
 	host.DeleteUplink()
 	if card.Look() == nil {
@@ -98,7 +98,7 @@ func TestDeletedUplinkIsRepaired(t *testing.T) {
 // come before Watch has noticed that.
 func TestLaunchGetsItsTap(t *testing.T) {
 	host := &fragileHost{Platform: &platformtest.Platform{}}
-	cards := &Cards{all: []*Network{{Platform: host, Pair: &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}}}}
+	cards := &Cards{all: []*Network{{Platform: host, VMConfig: &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}}}}
 	must.OK(t, cards.UseOwn())
 	host.isTapGone = true
 	for range 2 {

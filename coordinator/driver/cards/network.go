@@ -31,7 +31,7 @@ import (
 // path at all.
 type Network struct {
 	Platform platform.Platform
-	Pair     *config.Pair
+	VMConfig *config.Pair
 	Log      zerolog.Logger
 	Events   func(proxy.Event)
 	// IsWaitingForDisk reports whether the primary waits for a disk. Output that only the secondary
@@ -69,11 +69,11 @@ func (w *Network) Open(tap string, running bool) error {
 	}
 	path, err := open(withTap)
 	if err != nil {
-		return fmt.Errorf("open network of VM %s: %w", w.Pair.Name, err)
+		return fmt.Errorf("open network of VM %s: %w", w.VMConfig.Name, err)
 	}
 	data, err := w.Platform.OpenDataPath(withTap, path, w.Log, w.Events)
 	if err != nil {
-		return errors.Join(fmt.Errorf("open data path of VM %s: %w", w.Pair.Name, err), path.Detach())
+		return errors.Join(fmt.Errorf("open data path of VM %s: %w", w.VMConfig.Name, err), path.Detach())
 	}
 	w.set(tap, path, data)
 	found, err := path.Firewall()
@@ -128,7 +128,7 @@ func (w *Network) set(tap string, path platform.Path, data platform.DataPath) {
 
 // configureTap returns a copy of the VM's configuration that names this tap.
 func (w *Network) configureTap(tap string) *config.Pair {
-	p := *w.Pair
+	p := *w.VMConfig
 	p.Network.Tap = tap
 	return &p
 }
@@ -146,7 +146,7 @@ func (w *Network) Use(tap string, running bool) error {
 	}
 	err := w.Open(tap, running)
 	if err != nil && running {
-		err = errors.Join(err, w.Open(w.Pair.Network.Tap, false))
+		err = errors.Join(err, w.Open(w.VMConfig.Network.Tap, false))
 	}
 	return err
 }
@@ -236,7 +236,7 @@ func (w *Network) Mute(ctx context.Context) error {
 		return nil
 	case tap == "":
 		return nil
-	case tap == w.Pair.Network.Tap:
+	case tap == w.VMConfig.Network.Tap:
 		return err
 	default:
 		// An adopted QEMU's tap that still exists could not be blocked.
@@ -244,7 +244,7 @@ func (w *Network) Mute(ctx context.Context) error {
 			return err
 		}
 		w.Log.Info().Str("tap", tap).Msg("the VM's tap disappeared with its QEMU")
-		return w.Use(w.Pair.Network.Tap, false)
+		return w.Use(w.VMConfig.Network.Tap, false)
 	}
 }
 

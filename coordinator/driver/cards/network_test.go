@@ -45,7 +45,7 @@ func (p slowPlatform) OpenDataPath(*config.Pair, platform.Path, zerolog.Logger, 
 // operation on it.
 func TestLoopDoesNotWaitForPath(t *testing.T) {
 	slow := slowPath{platformtest.NewDataPath("primary"), make(chan struct{}), make(chan struct{})}
-	w := &Network{Platform: slowPlatform{&platformtest.Platform{}, slow}, Pair: &config.Pair{Name: "g"}}
+	w := &Network{Platform: slowPlatform{&platformtest.Platform{}, slow}, VMConfig: &config.Pair{Name: "g"}}
 	must.OK(t, w.Open("vm0", false))
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -80,8 +80,8 @@ type bridgePlatform struct {
 	wrong error
 }
 
-func (p *bridgePlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
-	path, err := p.Platform.OpenPath(pair)
+func (p *bridgePlatform) OpenPath(vm *config.Pair) (platform.Path, error) {
+	path, err := p.Platform.OpenPath(vm)
 	return hostPath{path, p}, err
 }
 
@@ -105,7 +105,7 @@ func TestFirewallIsNamed(t *testing.T) {
 	} {
 		var log strings.Builder
 		w := &Network{Platform: &bridgePlatform{Platform: &platformtest.Platform{}, found: c.found, wrong: c.wrong}, Log: zerolog.New(&log),
-			Pair: &config.Pair{Name: "g", Network: config.Network{Bridge: "br0"}}}
+			VMConfig: &config.Pair{Name: "g", Network: config.Network{Bridge: "br0"}}}
 		must.OK(t, w.Open("vm0", false))
 		if !strings.Contains(log.String(), c.log) || c.log == "" && log.Len() > 0 {
 			t.Errorf("%s: log %q, want %q", c.name, log.String(), c.log)
@@ -119,7 +119,7 @@ func TestFirewallIsNamed(t *testing.T) {
 // TestPortStaysWhenTapChanges: the VM's port on the bridge is not taken away to be made again.
 func TestPortStaysWhenTapChanges(t *testing.T) {
 	p := &platformtest.Platform{}
-	w := &Network{Platform: p, Pair: &config.Pair{Name: "g"}}
+	w := &Network{Platform: p, VMConfig: &config.Pair{Name: "g"}}
 	must.OK(t, errors.Join(w.Open("vnet0", false), w.Use("vm0", false)))
 	if did := p.PathCalls(); !slices.Equal(did, []string{"leave"}) {
 		t.Errorf("what was done to the path: %v", did)
@@ -129,7 +129,7 @@ func TestPortStaysWhenTapChanges(t *testing.T) {
 // TestSettingsReachTheNextDataPath: a data path on another tap compares as the former one did.
 func TestSettingsReachTheNextDataPath(t *testing.T) {
 	host, changed := &platformtest.Platform{}, &config.Pair{}
-	w := &Network{Platform: host, Pair: &config.Pair{Name: "g"}, IsWaitingForDisk: func() bool { return true }}
+	w := &Network{Platform: host, VMConfig: &config.Pair{Name: "g"}, IsWaitingForDisk: func() bool { return true }}
 	must.OK(t, w.Open("vnet0", false))
 	changed.Hold.Max = config.Duration(time.Minute)
 	(&Cards{all: []*Network{w}}).Reconfigure(changed)

@@ -40,11 +40,11 @@ type nsPath struct {
 
 func (p nsPath) Remove() error { return p.host.Do(p.Path.Remove) }
 
-func (p nsPlatform) OpenPath(pair *config.Pair) (platform.Path, error) {
-	n := pair.Network
+func (p nsPlatform) OpenPath(vm *config.Pair) (platform.Path, error) {
+	n := vm.Network
 	path := nsPath{host: p.host}
 	err := p.host.Do(func() (err error) {
-		path.Path, err = netfilter.Open(netfilter.Config{Bridge: n.Bridge, Tap: n.Tap, Uplink: n.Uplink, Owner: pair.Name, Dir: p.dir})
+		path.Path, err = netfilter.Open(netfilter.Config{Bridge: n.Bridge, Tap: n.Tap, Uplink: n.Uplink, Owner: vm.Name, Dir: p.dir})
 		return err
 	})
 	return path, err
@@ -65,10 +65,10 @@ func (d nsData) StartSecondary(ctx context.Context, l platform.NetLink, s proxy.
 	return d.Proxy.StartSecondary(ctx, l.ProxyLink(), s)
 }
 
-func (p nsPlatform) OpenDataPath(pair *config.Pair, path platform.Path, log zerolog.Logger, events func(proxy.Event)) (platform.DataPath, error) {
-	n := pair.Network
+func (p nsPlatform) OpenDataPath(vm *config.Pair, path platform.Path, log zerolog.Logger, events func(proxy.Event)) (platform.DataPath, error) {
+	n := vm.Network
 	px, err := proxy.Open(proxy.Options{
-		Pair: pair.Name, Tap: n.Tap, Uplink: n.Uplink, MAC: n.HardwareAddr(), Path: path,
+		VM: vm.Name, Tap: n.Tap, Uplink: n.Uplink, MAC: n.HardwareAddr(), Path: path,
 		HoldMin: 5 * time.Second, HoldMax: 5 * time.Second, In: p.host.Do, Log: log, Events: events,
 		Bridge: func() (entries []proxy.BridgeEntry, err error) {
 			learned, err := path.Learned()
@@ -90,7 +90,7 @@ func links(t *testing.T) (a, b platform.NetLink) {
 	var erra, errb error
 	var both sync.WaitGroup
 	both.Go(func() {
-		la, erra = proxy.Handshake(t.Context(), ca, conf, false, proxy.Hello{Pair: "g"}, nil)
+		la, erra = proxy.Handshake(t.Context(), ca, conf, false, proxy.Hello{VM: "g"}, nil)
 	})
 	both.Go(func() {
 		lb, errb = proxy.Handshake(t.Context(), cb, conf, true, proxy.Hello{}, func(proxy.Hello) error { return nil })

@@ -26,7 +26,7 @@ type QEMU interface {
 
 // Options are what the console and the screen of a VM need from the VM's driver.
 type Options struct {
-	Pair    string
+	VM      string
 	Dir     string // QEMU's run directory
 	Screen  bool   // the VM is configured with a screen
 	QEMU    func() QEMU
@@ -66,7 +66,7 @@ var (
 func (g *Guest) primary() (QEMU, error) {
 	qemu := g.QEMU()
 	if qemu == nil || !g.Primary() {
-		return nil, fmt.Errorf("VM %s: %w", g.Pair, ErrElsewhere)
+		return nil, fmt.Errorf("VM %s: %w", g.VM, ErrElsewhere)
 	}
 	return qemu, nil
 }
@@ -156,7 +156,7 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 		return nil, err
 	}
 	if !g.Screen {
-		return nil, fmt.Errorf("%w. Shut %s down, set vm.screen to true on all hosts, and start it again", ErrNoScreen, g.Pair)
+		return nil, fmt.Errorf("%w. Shut %s down, set vm.screen to true on all hosts, and start it again", ErrNoScreen, g.VM)
 	}
 	var dial net.Dialer
 	conn, err := dial.DialContext(ctx, "unix", qmp.Socket(g.Dir, qmp.FileScreen))
@@ -164,9 +164,9 @@ func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
 		wait, cancel := context.WithTimeout(ctx, exitTime)
 		defer cancel()
 		if (attached{qemu}).Wait(wait); wait.Err() == nil {
-			return nil, fmt.Errorf("VM %s: %w", g.Pair, ErrElsewhere)
+			return nil, fmt.Errorf("VM %s: %w", g.VM, ErrElsewhere)
 		}
-		return nil, fmt.Errorf("%w: its QEMU was started without one. Shut %s down and start it again", ErrNoScreen, g.Pair)
+		return nil, fmt.Errorf("%w: its QEMU was started without one. Shut %s down and start it again", ErrNoScreen, g.VM)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to the VM's screen: %w", err)

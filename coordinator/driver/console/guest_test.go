@@ -51,7 +51,7 @@ func (v mortalQEMU) Gone() <-chan struct{} { return nil }
 // to the next primary. It is not told to restart the VM.
 func TestScreenOfEndedQEMU(t *testing.T) {
 	qemu := mortalQEMU{died: make(chan struct{})}
-	g := New(Options{Pair: "g", Dir: t.TempDir(), Screen: true, QEMU: func() QEMU { return qemu }, Primary: func() bool { return true }})
+	g := New(Options{VM: "g", Dir: t.TempDir(), Screen: true, QEMU: func() QEMU { return qemu }, Primary: func() bool { return true }})
 	if _, err := g.OpenScreen(t.Context()); !errors.Is(err, ErrNoScreen) {
 		t.Errorf("a VM that runs without a screen: %v", err)
 	}

@@ -42,12 +42,12 @@ var kinds = []pair.CrashKind{pair.CrashPanic, pair.CrashDump, pair.CrashHang}
 
 // Options are what Crashes needs from the VM's driver.
 type Options struct {
-	Pair, Host string
-	Dir        string                            // directory in which crashes are saved
-	Screen     bool                              // the VM is configured with a screen
-	Boots      func() uint64                     // counts the VM's starts, resets and overwrites
-	Console    func(limit int64) ([]byte, error) // returns the end of the console's log
-	Log        zerolog.Logger
+	VM, Host string
+	Dir      string                            // directory in which crashes are saved
+	Screen   bool                              // the VM is configured with a screen
+	Boots    func() uint64                     // counts the VM's starts, resets and overwrites
+	Console  func(limit int64) ([]byte, error) // returns the end of the console's log
+	Log      zerolog.Logger
 }
 
 // Crashes counts and saves the crashes of one VM on this host.
@@ -205,7 +205,7 @@ func (c *Crashes) File(id, name string) (*os.File, error) {
 	all := c.Kept()
 	i := slices.IndexFunc(all, func(k api.Crash) bool { return k.ID == id })
 	if i < 0 || name != fileConsole && name != filePicture {
-		return nil, fmt.Errorf("host %s keeps no %s of a crash %s of %s", c.Host, name, id, c.Pair)
+		return nil, fmt.Errorf("host %s keeps no %s of a crash %s of %s", c.Host, name, id, c.VM)
 	}
 	f, err := os.Open(filepath.Join(all[i].Dir, name))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -29,7 +29,7 @@ func TestKeep(t *testing.T) {
 	boots := uint64(1)
 	open := func(dir string) *Crashes {
 		return New(Options{
-			Pair: "g", Host: "a", Dir: dir, Boots: func() uint64 { return boots },
+			VM: "g", Host: "a", Dir: dir, Boots: func() uint64 { return boots },
 			Console: func(int64) ([]byte, error) { return []byte("Kernel panic"), nil },
 		})
 	}

@@ -25,7 +25,7 @@ const inspectTimeout = 90 * time.Second
 // it fits the VM's configuration. This host becomes the primary with that QEMU.
 func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAnswer, error) {
 	if req.Arguments {
-		return &api.AdoptAnswer{Pair: c.Pair.Name, Misfits: []api.Misfit{}, Arguments: c.arguments()}, nil
+		return &api.AdoptAnswer{Pair: c.VMConfig.Name, Misfits: []api.Misfit{}, Arguments: c.arguments()}, nil
 	}
 	end, err := c.begin()
 	if err != nil {
@@ -54,9 +54,9 @@ func (c *Custody) Adopt(ctx context.Context, req api.AdoptRequest) (*api.AdoptAn
 	if err != nil {
 		return nil, err
 	}
-	a := &api.AdoptAnswer{Pair: c.Pair.Name, PID: got.Process.PID, QEMU: got.Machine.Version.String(), Misfits: machine.Compare(c.Pair, got, want)}
-	foreign := qmp.Foreign{Name: c.Pair.Name, Monitor: req.Monitor, OOB: req.OOB, Log: req.Log}
-	if taps := got.CardTaps(c.Pair); taps != nil {
+	a := &api.AdoptAnswer{Pair: c.VMConfig.Name, PID: got.Process.PID, QEMU: got.Machine.Version.String(), Misfits: machine.Compare(c.VMConfig, got, want)}
+	foreign := qmp.Foreign{Name: c.VMConfig.Name, Monitor: req.Monitor, OOB: req.OOB, Log: req.Log}
+	if taps := got.CardTaps(c.VMConfig); taps != nil {
 		a.Tap, a.MoreTaps = taps[0], taps[1:]
 		foreign.Tap, foreign.MoreTaps = a.Tap, a.MoreTaps
 	}
@@ -97,10 +97,10 @@ func (c *Custody) inspect(ctx context.Context, monitor string) (*machine.Running
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	next := c.Size()
-	got, want, err := c.Adopter.InspectQEMU(ctx, machine.WithSize(c.Pair, next), monitor)
-	if err == nil && next != machine.SizeOf(c.Pair) && (want.Memory != got.Machine.Memory || want.CPUs != got.Machine.CPUs) {
+	got, want, err := c.Adopter.InspectQEMU(ctx, machine.WithSize(c.VMConfig, next), monitor)
+	if err == nil && next != machine.SizeOf(c.VMConfig) && (want.Memory != got.Machine.Memory || want.CPUs != got.Machine.CPUs) {
 		// The other program may have started QEMU with the size in the configuration.
-		return c.Adopter.InspectQEMU(ctx, c.Pair, monitor)
+		return c.Adopter.InspectQEMU(ctx, c.VMConfig, monitor)
 	}
 	return got, want, err
 }

@@ -11,11 +11,11 @@ import (
 // arguments returns the command line with which another program has to start QEMU so that colod can
 // adopt it. The QEMU's own sockets and devices appear as placeholders, such as TAP.
 func (c *Custody) arguments() []string {
-	vm := &machine.WithSize(c.Pair, c.Size()).VM
+	vm := &machine.WithSize(c.VMConfig, c.Size()).VM
 	// Without firmware the secondary cannot be launched, and that launch reports the error.
-	firmware, _ := machine.FindFirmware(c.Pair, c.StateDir)
+	firmware, _ := machine.FindFirmware(c.VMConfig, c.StateDir)
 	if firmware != nil {
-		firmware.Variables = machine.Variables(c.Pair, c.StateDir)
+		firmware.Variables = machine.Variables(c.VMConfig, c.StateDir)
 	}
 	cpu := vm.CPU
 	if vm.Accel != "tcg" {
@@ -25,8 +25,8 @@ func (c *Custody) arguments() []string {
 		"-serial", "CHARDEV", "-qmp", "unix:SOCKET,server=on,wait=off"}
 	a = append(a, firmware.Args(false)...)
 	a = append(a, qmp.SleepArgs(vm.Machine)...)
-	nics := *c.Pair
-	nics.VM.Traits = machine.ChooseTraits(c.Pair)
+	nics := *c.VMConfig
+	nics.VM.Traits = machine.ChooseTraits(c.VMConfig)
 	a = append(a, nics.VM.Traits.FormatGlobals(vm.Args)...)
 	nics.Network.Tap = "TAP"
 	nics.Networks = slices.Clone(nics.Networks)
@@ -46,7 +46,7 @@ func (c *Custody) arguments() []string {
 		a = append(a, l.Args(false)...)
 	}
 	a = append(a, vm.Args...)
-	a = append(a, qmp.CDROMArgs(c.Pair.CDROMs)...)
+	a = append(a, qmp.CDROMArgs(c.VMConfig.CDROMs)...)
 	if vm.Screen {
 		a = append(a, qmp.ScreenDevice(vm.Args)...)
 	}

@@ -28,7 +28,7 @@ import (
 
 // Options are what a Custody needs from the driver of its VM.
 type Options struct {
-	Pair     *config.Pair
+	VMConfig *config.Pair
 	Host     string
 	Dir      string // the VM's directory of state files
 	StateDir string // the host's state directory
@@ -106,7 +106,7 @@ func (c *Custody) Outside() bool { return c.released() != nil }
 func (c *Custody) Free() error {
 	l, err := c.findReleased()
 	if err != nil {
-		return fmt.Errorf("a released QEMU may still run the VM here (%w): adopt it (colod adopt %s --monitor SOCKET), or, if none runs, remove %s", err, c.Pair.Name, c.file())
+		return fmt.Errorf("a released QEMU may still run the VM here (%w): adopt it (colod adopt %s --monitor SOCKET), or, if none runs, remove %s", err, c.VMConfig.Name, c.file())
 	}
 	if l == nil {
 		return nil
@@ -115,7 +115,7 @@ func (c *Custody) Free() error {
 	if l.Offered {
 		was = "to be adopted"
 	}
-	return fmt.Errorf("process %d, which was %s %s ago, still runs the VM: adopt it (colod adopt %s) or end it", l.Process.PID, was, time.Since(l.Since).Round(time.Second), c.Pair.Name)
+	return fmt.Errorf("process %d, which was %s %s ago, still runs the VM: adopt it (colod adopt %s) or end it", l.Process.PID, was, time.Since(l.Since).Round(time.Second), c.VMConfig.Name)
 }
 
 // begin begins an adoption or a release, unless another one is under way.
@@ -149,11 +149,13 @@ func (c *Custody) OpenNetwork() error {
 	// registered are the taps of the QEMU that colod controls or last controlled here, by card.
 	registered, alive := qmp.RegisteredTaps(c.VMDir)
 	// own reports whether a list has the tap that the VM's configuration names for this card.
-	own := func(card int, taps []string) bool { return card < len(taps) && taps[card] == c.Pair.Cards()[card].Tap }
+	own := func(card int, taps []string) bool {
+		return card < len(taps) && taps[card] == c.VMConfig.Cards()[card].Tap
+	}
 	hasEnded := !alive && len(registered) > 0
 	// An adopted QEMU has ended that used another program's taps. Remove its network paths.
 	if hasEnded && !own(0, registered) && !own(0, released) {
-		if err := c.Adopter.CleanPaths(c.Pair); err != nil {
+		if err := c.Adopter.CleanPaths(c.VMConfig); err != nil {
 			c.Log.Warn().Err(err).Msg("cannot remove all network devices of an adopted VM that ended")
 		}
 	}

@@ -60,10 +60,10 @@ func (c *Custody) Take(ctx context.Context) (platform.QEMU, error) {
 	l := c.released()
 	switch {
 	case l != nil:
-	case c.launches.Load() || !c.Pair.VM.Adopt:
+	case c.launches.Load() || !c.VMConfig.VM.Adopt:
 		return nil, nil
 	default:
-		return nil, fmt.Errorf("another program starts this VM: colod adopt %s --monitor SOCKET adopts it, and colod start %s launches it with colod", c.Pair.Name, c.Pair.Name)
+		return nil, fmt.Errorf("another program starts this VM: colod adopt %s --monitor SOCKET adopts it, and colod start %s launches it with colod", c.VMConfig.Name, c.VMConfig.Name)
 	}
 	qemu, err := c.Adopter.ClaimQEMU(ctx, c.VMDir, l.Foreign)
 	if err != nil {

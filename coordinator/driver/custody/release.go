@@ -90,7 +90,7 @@ func (c *Custody) LetGo(now platform.Turn) error {
 	}
 	for i, tap := range l.Foreign.Taps() {
 		// Only the taps in the VM's configuration are to disappear with QEMU.
-		if cards := c.Pair.Cards(); i >= len(cards) || tap != cards[i].Tap {
+		if cards := c.VMConfig.Cards(); i >= len(cards) || tap != cards[i].Tap {
 			continue
 		}
 		if err := qemu.ForgetTap(tap); err != nil {

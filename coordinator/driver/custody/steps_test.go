@@ -59,7 +59,7 @@ func (o *outsider) ClaimQEMU(context.Context, string, qmp.Foreign) (platform.QEM
 func newCustody(t *testing.T, host *outsider) *Custody {
 	p := &config.Pair{Name: "g", Network: config.Network{Tap: "vm0"}}
 	return New(Options{
-		Pair: p, Host: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Adopter: host, Log: zerolog.Nop(),
+		VMConfig: p, Host: "a", Dir: t.TempDir(), VMDir: t.TempDir(), Adopter: host, Log: zerolog.Nop(),
 		QEMU:   func() *platform.Running { return nil },
 		Size:   func() machine.Size { return machine.SizeOf(p) },
 		Record: func() witness.Record { return witness.Record{Primary: "a"} },
@@ -170,7 +170,7 @@ func TestFailedClaimKeepsTheNote(t *testing.T) {
 // colod cannot see a VM that another program has started and nobody has offered.
 func TestVMOfAnotherProgramIsNotLaunched(t *testing.T) {
 	c := newCustody(t, nil)
-	c.Pair.VM.Adopt = true
+	c.VMConfig.VM.Adopt = true
 	if _, err := c.Take(t.Context()); err == nil {
 		t.Error("a VM may be launched, although nobody has asked for that")
 	}

@@ -18,18 +18,18 @@ const maxGreeting = 2 + 64 + 64 + sha256.Size
 
 // Greeting is what a connection of class state or disk begins with.
 type Greeting struct {
-	Pair    string
+	VM      string
 	session string
 	token   [sha256.Size]byte
 }
 
 func (g *Greeting) write(w io.Writer) error {
-	if len(g.Pair) == 0 || len(g.Pair) > 64 || len(g.session) == 0 || len(g.session) > 64 {
+	if len(g.VM) == 0 || len(g.VM) > 64 || len(g.session) == 0 || len(g.session) > 64 {
 		return errors.New("name of VM or session is too long")
 	}
 	b := make([]byte, 0, maxGreeting)
-	b = append(b, byte(len(g.Pair)), byte(len(g.session)))
-	b = append(b, g.Pair...)
+	b = append(b, byte(len(g.VM)), byte(len(g.session)))
+	b = append(b, g.VM...)
 	b = append(b, g.session...)
 	b = append(b, g.token[:]...)
 	_, err := w.Write(b)
@@ -49,7 +49,7 @@ func ReadGreeting(r io.Reader) (*Greeting, error) {
 	if _, err := io.ReadFull(r, b); err != nil {
 		return nil, fmt.Errorf("read greeting: %w", err)
 	}
-	g := &Greeting{Pair: string(b[:n[0]]), session: string(b[n[0] : int(n[0])+int(n[1])])}
+	g := &Greeting{VM: string(b[:n[0]]), session: string(b[n[0] : int(n[0])+int(n[1])])}
 	copy(g.token[:], b[len(b)-sha256.Size:])
 	return g, nil
 }

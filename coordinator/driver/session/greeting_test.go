@@ -18,7 +18,7 @@ func FuzzGreeting(f *testing.F) {
 		if read := len(data) - r.Len(); read > 2+64+64+32 {
 			t.Fatalf("%d bytes are read", read)
 		}
-		if err == nil && !bytes.HasPrefix(data[2:], append([]byte(g.Pair+g.session), g.token[:]...)) {
+		if err == nil && !bytes.HasPrefix(data[2:], append([]byte(g.VM+g.session), g.token[:]...)) {
 			t.Fatalf("%q gives %+v", data, g)
 		}
 	})

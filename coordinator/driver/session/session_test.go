@@ -82,7 +82,7 @@ func TestStateGreeting(t *testing.T) {
 	s, err := New("s-1", "b")
 	must.OK(t, err)
 	defer s.End(func() {})
-	good := Greeting{Pair: "g", session: "s-1", token: s.token(peer.ClassState)}
+	good := Greeting{VM: "g", session: "s-1", token: s.token(peer.ClassState)}
 	var b bytes.Buffer
 	must.OK(t, good.write(&b))
 	b.WriteString("state follows")
@@ -90,13 +90,13 @@ func TestStateGreeting(t *testing.T) {
 	if err != nil || *got != good || b.String() != "state follows" {
 		t.Fatalf("%+v, %v, rest %q", got, err, b.String())
 	}
-	o := Streams{Pair: &config.Pair{Name: "g", State: config.State{Encryption: "plain"}}}
+	o := Streams{VMConfig: &config.Pair{Name: "g", State: config.State{Encryption: "plain"}}}
 	check := func(g *Greeting) error { return o.check(s, peer.ClassState, &Stream{Plain: true, Greeting: g}) }
 	must.OK(t, check(got))
 	for want, g := range map[string]Greeting{
-		`session "s-2" of VM "g"`: {Pair: "g", session: "s-2", token: s.token(peer.ClassState)},
-		`session "s-1" of VM "h"`: {Pair: "h", session: "s-1", token: s.token(peer.ClassState)},
-		"the token is wrong":      {Pair: "g", session: "s-1"},
+		`session "s-2" of VM "g"`: {VM: "g", session: "s-2", token: s.token(peer.ClassState)},
+		`session "s-1" of VM "h"`: {VM: "h", session: "s-1", token: s.token(peer.ClassState)},
+		"the token is wrong":      {VM: "g", session: "s-1"},
 	} {
 		if err := check(&g); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", g, err)
@@ -133,7 +133,7 @@ func TestStateAnswer(t *testing.T) {
 				t.Error(werr)
 			}
 		}()
-		err := greet(c, &Greeting{Pair: "g", session: "s"}, 10*time.Second)
+		err := greet(c, &Greeting{VM: "g", session: "s"}, 10*time.Second)
 		if (err != nil) != (refusal != "") || err != nil && !strings.Contains(err.Error(), "the other host refused: context deadline") {
 			t.Errorf("%q: %v", refusal, err)
 		}
@@ -145,7 +145,7 @@ func TestStateAnswer(t *testing.T) {
 // TestRememberedPages: what both hosts remember of the VM's memory follows the size of the VM that
 // runs, which may have another size than the configuration here says.
 func TestRememberedPages(t *testing.T) {
-	o := Streams{Pair: &config.Pair{VM: config.VM{Memory: 1 << 30}}}
+	o := Streams{VMConfig: &config.Pair{VM: config.VM{Memory: 1 << 30}}}
 	if n := o.pages(&Session{Ctx: t.Context()}, 2<<30); n != 2<<30/16/4096 {
 		t.Errorf("%d pages for a guest of 2 GiB", n)
 	}

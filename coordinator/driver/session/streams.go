@@ -48,7 +48,7 @@ type Network interface {
 // Streams makes and accepts the connections of a VM's sessions, which carry the VM's state, disk
 // writes and network traffic.
 type Streams struct {
-	Pair     *config.Pair
+	VMConfig *config.Pair
 	Dir      string // QEMU's run directory
 	Platform platform.Platform
 	Identity *certs.Identity
@@ -86,7 +86,7 @@ func (s *Session) token(class peer.Class) [32]byte {
 
 func (o *Streams) options(s *Session) relay.Options {
 	key := differ.DigestKey(s.Derive("pages"))
-	return relay.Options{Key: &key, Copy: site.ReadLive(s.Ctx, o.Pair).State.Transport == "copy", OnEnd: func(err error) {
+	return relay.Options{Key: &key, Copy: site.ReadLive(s.Ctx, o.VMConfig).State.Transport == "copy", OnEnd: func(err error) {
 		if err != nil && !errors.Is(err, relay.ErrCut) {
 			o.Log.Info().Err(err).Msg("state relay ended")
 		}
@@ -101,7 +101,7 @@ func (o *Streams) options(s *Session) relay.Options {
 
 // pages returns for how many pages of the VM's memory both hosts remember what was sent.
 func (o *Streams) pages(s *Session, memory int64) int {
-	return int(site.ReadLive(s.Ctx, o.Pair).State.Differences.For(config.Size(memory)) / 4096)
+	return int(site.ReadLive(s.Ctx, o.VMConfig).State.Differences.For(config.Size(memory)) / 4096)
 }
 
 // Connect starts the primary's relay, which carries to the other host what QEMU sends to the
@@ -144,7 +144,7 @@ func (o *Streams) isMemoryShort(s *Session) bool {
 func (o *Streams) Dial(ctx context.Context, s *Session, class peer.Class) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	plain := o.Pair.State.Encryption == "plain"
+	plain := o.VMConfig.State.Encryption == "plain"
 	raw, err := o.Network.Dial(ctx, s.With, class, plain)
 	if err != nil {
 		return nil, err
@@ -163,7 +163,7 @@ func (o *Streams) Dial(ctx context.Context, s *Session, class peer.Class) (net.C
 		}
 		conn = t
 	}
-	if err := greet(conn, &Greeting{Pair: o.Pair.Name, session: s.Name, token: s.token(class)}, dialTimeout); err != nil {
+	if err := greet(conn, &Greeting{VM: o.VMConfig.Name, session: s.Name, token: s.token(class)}, dialTimeout); err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("%s connection: %w", class, err)
 	}
@@ -195,7 +195,7 @@ func (o *Streams) link(ctx context.Context, s *Session, card int) (platform.NetL
 		return nil, err
 	}
 	s.Carries(raw)
-	link, err := o.Platform.Link(ctx, raw, o.Identity.Client(s.With), false, proxy.Hello{Pair: o.Pair.Name, Session: s.CardNumber(card)}, nil)
+	link, err := o.Platform.Link(ctx, raw, o.Identity.Client(s.With), false, proxy.Hello{VM: o.VMConfig.Name, Session: s.CardNumber(card)}, nil)
 	if err != nil {
 		return nil, certs.Explain(err)
 	}
@@ -218,19 +218,19 @@ func (o *Streams) check(s *Session, class peer.Class, in *Stream) error {
 		return errors.New("no session is expected")
 	}
 	g, want := in.Greeting, s.token(class)
-	what := "state of VM " + o.Pair.Name + " is"
+	what := "state of VM " + o.VMConfig.Name + " is"
 	if class == peer.ClassDisk {
-		what = "disks of VM " + o.Pair.Name + " are"
+		what = "disks of VM " + o.VMConfig.Name + " are"
 	}
 	switch {
-	case g.Pair != o.Pair.Name || g.session != s.Name:
-		return fmt.Errorf("session %q of VM %q is not expected here", g.session, g.Pair)
+	case g.VM != o.VMConfig.Name || g.session != s.Name:
+		return fmt.Errorf("session %q of VM %q is not expected here", g.session, g.VM)
 	case subtle.ConstantTimeCompare(want[:], g.token[:]) != 1:
 		return errors.New("the token is wrong")
 	case !in.Plain && in.From != s.With:
-		return fmt.Errorf("host %q is not the other host of this session of VM %s, which is %q", in.From, o.Pair.Name, s.With)
-	case in.Plain != (o.Pair.State.Encryption == "plain"):
-		return fmt.Errorf("the %s to be sent with encryption %q, and arrived with a different one; set state.encryption to the same value on both hosts", what, o.Pair.State.Encryption)
+		return fmt.Errorf("host %q is not the other host of this session of VM %s, which is %q", in.From, o.VMConfig.Name, s.With)
+	case in.Plain != (o.VMConfig.State.Encryption == "plain"):
+		return fmt.Errorf("the %s to be sent with encryption %q, and arrived with a different one; set state.encryption to the same value on both hosts", what, o.VMConfig.State.Encryption)
 	}
 	return nil
 }

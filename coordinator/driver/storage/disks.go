@@ -45,7 +45,7 @@ import (
 
 // Options are what the disks need from the VM's driver.
 type Options struct {
-	Pair     *config.Pair
+	VMConfig *config.Pair
 	Host     string // this host's name
 	StateDir string // of this host
 	VMDir    string // holds QEMU's sockets
@@ -141,7 +141,7 @@ type Disks struct {
 // New returns the disks of a VM, or nil if the VM has none. It completes what an earlier colod has
 // begun with them.
 func New(o Options) *Disks {
-	l := machine.Disks(o.Pair, o.StateDir)
+	l := machine.Disks(o.VMConfig, o.StateDir)
 	if l.Empty() {
 		return nil
 	}

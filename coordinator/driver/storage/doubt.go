@@ -58,7 +58,7 @@ func (k *Disks) noteUnchecked() error {
 		return err
 	}
 	k.Say("colod cannot prove that the VM's disks are as it left them, so the other host keeps its own, with the ending .undamaged; " +
-		"if it has no room for that and the VM's data is intact, run colod disk repair " + k.Pair.Name)
+		"if it has no room for that and the VM's data is intact, run colod disk repair " + k.VMConfig.Name)
 	return nil
 }
 

@@ -126,8 +126,8 @@ func TestRequestedImagesAreNoWarning(t *testing.T) {
 		}, false, false},
 		"new VM": {func(t *testing.T, n *trailHost) {
 			n.replaceImage(t)
-			m := pair.New(pair.Config{Pair: "g", Self: "a"})
-			m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: witness.Record{Pair: "g", Generation: 3, Primary: "a", Ended: true, Reason: "deleted by an operator: ended"}}})
+			m := pair.New(pair.Config{VM: "g", Self: "a"})
+			m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: witness.Record{VM: "g", Generation: 3, Primary: "a", Ended: true, Reason: "deleted by an operator: ended"}}})
 			n.Moved(m, pair.Stopped)
 		}, false, true},
 	} {

@@ -194,7 +194,7 @@ func (k *Disks) isStale(s *Session, f disk.Fault) bool {
 // (page_cache_inconsistent).
 func (k *Disks) explainPause() string {
 	return "the VM is paused in this request, which is repeated every 5 s until the cause is repaired; no confirmed write is lost. " +
-		"If it stays paused then, the host has dropped cached data: run colod shutdown " + k.Pair.Name + " --now, and start it again"
+		"If it stays paused then, the host has dropped cached data: run colod shutdown " + k.VMConfig.Name + " --now, and start it again"
 }
 
 // fault handles a disk error, on the pair machine's goroutine. If the image here has failed a

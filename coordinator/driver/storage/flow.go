@@ -45,7 +45,7 @@ func (s *Session) connectData(ctx context.Context) (net.Conn, error) {
 // the end of the session. due is called when the writes call for a checkpoint, and is nil on the
 // secondary's host.
 func (k *Disks) limitWrites(s *Session, due func()) {
-	maxPause := func() time.Duration { return site.ReadLive(k.Ctx, k.Pair).Checkpoint.MaxPause.D() }
+	maxPause := func() time.Duration { return site.ReadLive(k.Ctx, k.VMConfig).Checkpoint.MaxPause.D() }
 	s.flow.Start(diskflow.Options{MaxPause: maxPause, WriteOut: k.syncImages, Due: due, IsPauseLong: k.IsPauseLong})
 }
 

@@ -30,7 +30,7 @@ func followCopy(t *testing.T, n *trailHost) (limits chan float64, fill func(byte
 	var jobs sync.WaitGroup
 	t.Cleanup(jobs.Wait)
 	n.Go, n.QEMU = jobs.Go, func() *platform.Running { return qemu }
-	n.Pair.Checkpoint.MaxPause = config.Duration(100 * time.Millisecond)
+	n.VMConfig.Checkpoint.MaxPause = config.Duration(100 * time.Millisecond)
 	n.writeOut = func(context.Context, *Session) error { return nil }
 	overlay := filepath.Join(n.layout.Dir, "disk0-active.qcow2")
 	must.OK(t, os.WriteFile(overlay, nil, 0o600))

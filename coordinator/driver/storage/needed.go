@@ -15,7 +15,7 @@ import (
 // findNeeded returns the snapshot without the images that a VM depends on. first describes the
 // first such image, and is nil if there is none.
 func (k *Disks) findNeeded(s disk.Saved) (rest disk.Saved, first, err error) {
-	files, err := vmfiles.Load(k.StateDir, k.Pair.Name)
+	files, err := vmfiles.Load(k.StateDir, k.VMConfig.Name)
 	s.Disks = slices.DeleteFunc(slices.Clone(s.Disks), func(d disk.SavedDisk) bool {
 		paths, missing := k.layout.SavedFiles(&disk.Saved{Name: s.Name, Disks: []disk.SavedDisk{d}})
 		if missing != nil {
@@ -59,7 +59,7 @@ func (k *Disks) deleteUnneeded(id string) error {
 
 // refuseReplacing fails if another VM depends on the content of this VM's images.
 func (k *Disks) refuseReplacing() error {
-	files, err := vmfiles.Load(k.StateDir, k.Pair.Name)
+	files, err := vmfiles.Load(k.StateDir, k.VMConfig.Name)
 	for _, d := range k.layout.Disks {
 		if why := files.Explain(realpath.Resolve(d.Path)); why != "" && d.Kind == disk.Replicated {
 			return fmt.Errorf("%s cannot be replaced, because %s: give that VM a copy of its own first (qemu-img convert)", d.Path, why)

@@ -36,7 +36,7 @@ type testPair struct {
 }
 
 func newTestPair() *testPair {
-	p := &testPair{machine: pair.New(pair.Config{Pair: "g", Self: "a"})}
+	p := &testPair{machine: pair.New(pair.Config{VM: "g", Self: "a"})}
 	p.turns = func(_ time.Duration, job func(platform.Turn)) error {
 		job(platform.Turn{QEMU: p.qemu})
 		return nil
@@ -46,7 +46,7 @@ func newTestPair() *testPair {
 
 func (p *testPair) options(t *testing.T, cfg *config.Pair, stateDir string) Options {
 	return Options{
-		Pair: cfg, Host: "a", StateDir: stateDir, VMDir: t.TempDir(), Log: zerolog.New(zerolog.NewTestWriter(t)),
+		VMConfig: cfg, Host: "a", StateDir: stateDir, VMDir: t.TempDir(), Log: zerolog.New(zerolog.NewTestWriter(t)),
 		Ctx: t.Context(), Go: func(fn func()) { fn() }, Save: func(fn func()) { fn() },
 		QEMU: func() *platform.Running { return p.qemu }, Turns: p.turns, Session: func() *Session { return p.session },
 		Post: func(ev pair.Event) {
@@ -80,7 +80,7 @@ func newSession(name, with string) (s *Session, end func()) {
 // for its QEMU.
 func (p *testPair) protect(t *testing.T) (qemu uint64) {
 	t.Helper()
-	m := pair.New(pair.Config{Pair: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})
+	m := pair.New(pair.Config{VM: "g", Self: "a", Peers: []string{"b"}, First: true, AutoProtect: true})
 	p.machine = m
 	events := []pair.Event{pair.Start{Boot: 1}, pair.PeerUp{Peer: "b"}, pair.Received{From: "b", Msg: pair.Status{Boot: 1, State: pair.Ready, Ready: true}}}
 	for ; len(events) > 0 && m.State() != pair.Protected; events = events[1:] {

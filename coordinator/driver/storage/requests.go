@@ -145,7 +145,7 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	}
 	if blocked != nil && !hasConsent && role == pair.Primary {
 		return fmt.Errorf("nothing was done: host %s cannot keep its images. Free some space there, or allow to overwrite them: "+
-			"colod disk repair %s --force, or overwrite=true in the API", *blocked, r.Pair.Name)
+			"colod disk repair %s --force, or overwrite=true in the API", *blocked, r.VMConfig.Name)
 	}
 	r.overwrite.Store(blocked)
 	defer r.overwrite.Store(nil)
@@ -153,7 +153,7 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	case role != pair.Primary:
 		return fmt.Errorf("the VM does not run on host %s; %s", r.Host, state.Describe(why))
 	case r.known().Host == r.Host && blocked == nil:
-		return errors.New("the VM already runs on the disks that differed, and the other host keeps its own: see colod disk list " + r.Pair.Name)
+		return errors.New("the VM already runs on the disks that differed, and the other host keeps its own: see colod disk list " + r.VMConfig.Name)
 	// No damage is known, but the VM was started from images that may have changed. The operator
 	// vouches for them.
 	case r.known().Host == "" && r.layout.Unchecked():
@@ -164,7 +164,7 @@ func (r *Requests) Repair(ctx context.Context, hasConsent bool) error {
 	case blocked != nil: // the permission to overwrite was all that the other host lacked
 		return r.askWithRetries(ctx, pair.OpProtect, always)
 	case r.known().Host == "" && r.known().Unknown == "":
-		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.Pair.Name)
+		return fmt.Errorf("no damage of the disks is known; colod disk verify %s looks for it", r.VMConfig.Name)
 	}
 	if (state == pair.Protected || state == pair.Checkpointing) && r.chooseOverThirdHost() {
 		return nil

@@ -31,7 +31,7 @@ func (r *Requests) CheckRestore(req api.RestoreRequest) error {
 		return r.Ctx.Err()
 	case yes := <-deleted:
 		if yes {
-			return fmt.Errorf("the VM was deleted: run colod delete %s, then restore it", r.Pair.Name)
+			return fmt.Errorf("the VM was deleted: run colod delete %s, then restore it", r.VMConfig.Name)
 		}
 	}
 	return r.layout.FitRestore(restoreDisks(req))

@@ -154,7 +154,7 @@ func (r *Requests) checkStart(ctx context.Context) error {
 		return err
 	}
 	// Missing files count only while the VM runs, because a VM that is off loses nothing.
-	if _, missing := preflight.CheckFiles(r.Pair); len(missing) > 0 && r.QEMU() != nil {
+	if _, missing := preflight.CheckFiles(r.VMConfig); len(missing) > 0 && r.QEMU() != nil {
 		return fmt.Errorf("it would not start again: %w", missing[0])
 	}
 	return r.Witness(ctx)
@@ -192,7 +192,7 @@ func IsRollingBack(r *Requests) bool { return r.rollback.busy.Load() }
 
 // wishFor returns the wish that completes a rollback.
 func (r *Requests) wishFor(back *disk.Rollback) restart.Wish {
-	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: site.ReadLive(r.Ctx, r.Pair).VM.Grace.D(), Changes: true}
+	return restart.Wish{Stage: restart.ShutDown, Why: restart.Rollback + back.Origin(), Grace: site.ReadLive(r.Ctx, r.VMConfig).VM.Grace.D(), Changes: true}
 }
 
 // setBack has the VM restarted with the copies, and waits for that. A VM that was off is started as
@@ -296,7 +296,7 @@ func (r *Requests) awaitRollback(back *disk.Rollback, tell func(api.SnapshotProg
 		err = keepsDisks(fmt.Errorf("it moved to host %s meanwhile: try again there", rec.Primary))
 	case back.Stage == disk.RollbackReady && progress.Phase == restart.Late:
 		err = keepsDisks(fmt.Errorf("it has not shut down within %s, and keeps running. Wait for it, or power it off with colod shutdown %s --now. Then repeat the command",
-			progress.Wish.Grace, r.Pair.Name))
+			progress.Wish.Grace, r.VMConfig.Name))
 	case back.Stage == disk.RollbackReady:
 		err = keepsDisks(errors.New("it was shut down on purpose or started meanwhile: see colod status"))
 	case rec.Ended:

@@ -32,7 +32,7 @@ func TestNoRollbackOnADrainedHost(t *testing.T) {
 // TestNoRollbackWithoutTheKernel: the running VM needs the file no more, but its next start does.
 func TestNoRollbackWithoutTheKernel(t *testing.T) {
 	p := &config.Pair{VM: config.VM{Kernel: filepath.Join(t.TempDir(), "deleted")}}
-	r := &Requests{Disks: &Disks{Pair: p, StateDir: t.TempDir(), QEMU: func() *platform.Running { return &platform.Running{} }}}
+	r := &Requests{Disks: &Disks{VMConfig: p, StateDir: t.TempDir(), QEMU: func() *platform.Running { return &platform.Running{} }}}
 	r.Where = func() (pair.State, pair.Role, string) { return pair.Unprotected, pair.Primary, "" }
 	if _, err := r.replaceDisks(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "keeps its disks: it would not start again: vm.kernel") {
 		t.Error(err)

@@ -34,9 +34,9 @@ import (
 // that this host has had a VM whose images have no records. Without the directory, this host has
 // not had the VM, whatever files are at the paths of its disks.
 func (k *Disks) openBook() {
-	_, err := os.Stat(filepath.Join(k.StateDir, "reports", k.Pair.Name))
+	_, err := os.Stat(filepath.Join(k.StateDir, "reports", k.VMConfig.Name))
 	k.Book = images.Open(images.Options{
-		Layout: k.layout, VM: k.Pair.Name, Host: k.Host, History: k.History, HadVM: err == nil, Log: k.Log, Say: k.Say,
+		Layout: k.layout, VM: k.VMConfig.Name, Host: k.Host, History: k.History, HadVM: err == nil, Log: k.Log, Say: k.Say,
 		Publish: func(all *identity.Images) {
 			if k.Publish != nil {
 				k.Publish(all)
@@ -117,7 +117,7 @@ func (k *Disks) makeWay(hold bool) error {
 	switch {
 	case commitErr == nil:
 	case !v.IsProven() && !c.Overwrite: // the launch would drop the overlays
-		return fmt.Errorf("%w whole. To overwrite it anyway, run colod disk repair %s: %w", images.ErrMustKeep, k.Pair.Name, commitErr)
+		return fmt.Errorf("%w whole. To overwrite it anyway, run colod disk repair %s: %w", images.ErrMustKeep, k.VMConfig.Name, commitErr)
 	default: // the copy repairs the images
 		k.Log.Warn().Err(commitErr).Msg("the former disks of this host are incomplete")
 	}

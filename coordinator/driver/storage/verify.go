@@ -246,7 +246,7 @@ func (r *Requests) verify(ctx context.Context, req api.VerifyRequest, progress *
 	found, err := r.layout.Verify(ctx, disk.Verify{
 		Dial:   func(ctx context.Context) (io.ReadWriteCloser, error) { return s.connect(ctx, forSums) },
 		Secret: s.Key("sums"), Server: r.server(), Do: do, AwaitWrites: s.awaitWrites,
-		Rate: cmp.Or(req.Rate, int64(site.ReadLive(r.Ctx, r.Pair).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
+		Rate: cmp.Or(req.Rate, int64(site.ReadLive(r.Ctx, r.VMConfig).Verify.Rate)), GiveWay: giveWay, Progress: progress.note,
 	})
 	if err != nil {
 		if s.Ctx.Err() == nil {
@@ -285,7 +285,7 @@ func (k *Disks) noteVerified(v *api.DisksVerified) {
 	})
 	text := fmt.Sprintf("the disks of hosts %s and %s are equal: %s compared", v.Primary, v.Secondary, config.Size(v.Compared))
 	if !v.Equal {
-		text = damageText(how, k.Pair.Name)
+		text = damageText(how, k.VMConfig.Name)
 		k.Log.Error().Msg(text)
 	}
 	k.Say(text)
@@ -293,15 +293,15 @@ func (k *Disks) noteVerified(v *api.DisksVerified) {
 
 // explainFindings returns what operators read of damage; "" if there is none.
 func (k *Disks) explainFindings(f *findings) string {
-	switch pair := k.Pair.Name; {
+	switch vm := k.VMConfig.Name; {
 	case f.Unknown != "":
 		return "it is not known whether the disks of a host are damaged: " + f.Unknown +
-			"; so the other host keeps its own when the VM is copied there. colod disk repair " + pair + " copies it now"
+			"; so the other host keeps its own when the VM is copied there. colod disk repair " + vm + " copies it now"
 	case k.isAboutThirdHost(f):
 		return fmt.Sprintf("the disks differ: %s. Host %s keeps its images, which may be the good ones: see colod disk list %s. "+
-			"colod disk repair %[3]s chooses the VM's present disks", f.How, f.Host, pair)
+			"colod disk repair %[3]s chooses the VM's present disks", f.How, f.Host, vm)
 	case f.Host != "":
-		return damageText(f.How, pair)
+		return damageText(f.How, vm)
 	}
 	return ""
 }
@@ -416,7 +416,7 @@ func (r *Requests) keepVerified() {
 		r.reportDisplaced()
 		state, role, _ := r.Where()
 		known := r.known()
-		wanted := known.isVerifyDue(site.ReadLive(r.Ctx, r.Pair).Verify, time.Now())
+		wanted := known.isVerifyDue(site.ReadLive(r.Ctx, r.VMConfig).Verify, time.Now())
 		session := r.Session()
 		hasJustFailed := session == failedIn && time.Since(failedAt) < verifyLate
 		cannotVerify := role != pair.Primary || state != pair.Protected && state != pair.Checkpointing

@@ -11,7 +11,7 @@ import (
 
 // This file has two judges, which only compute. HangJudge decides whether a QEMU hangs or is held
 // back, from the checks in qemu.go. DeafJudge decides whether the secondary has stopped sending, from
-// the counters that pair.go reads.
+// the counters that vm.go reads.
 //
 // A QEMU "hangs" if it does nothing at all. The VM is "held back" if it runs, but a slow processor
 // or disk of either host keeps it waiting. The monitor is QEMU's control connection (QMP).

@@ -30,7 +30,7 @@ type qemuWatch struct {
 	meter usageMeter // reads what QEMU gets of this host
 	due   bool       // a monitor command has timed out, and its reply is outstanding
 
-	checkStall func(time.Duration) string // see PairOptions
+	checkStall func(time.Duration) string // see VMOptions
 	stall      string                     // its last result
 
 	verdict atomic.Pointer[paceError] // of the last check; nil if nothing holds the VM back
@@ -39,14 +39,14 @@ type qemuWatch struct {
 
 // WatchQEMU checks whether a QEMU hangs or is held back, until the returned function is called. waits
 // reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it depends
-// on the other host. hung receives the reason for a hang. PairOptions.HeldBack receives the verdict
+// on the other host. hung receives the reason for a hang. VMOptions.HeldBack receives the verdict
 // on a slow part.
-func (p *Pair) WatchQEMU(qemu platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
+func (p *VM) WatchQEMU(qemu platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
 	if p.by == nil {
 		return func() {}
 	}
 	// Slowness has a part of its own, so that nothing reports it as a hang of this host's QEMU.
-	paceName := PairPart(p.Pair, partPace)
+	paceName := VMPart(p.VM, partPace)
 	w := &qemuWatch{qemu: qemu, waits: waits, checkStall: p.CheckStall, start: time.Now(), fail: func(err error) { p.by.Recheck(paceName, err) }}
 	endPace := p.by.Add(Part{
 		Name: paceName, Every: 2 * time.Second, Limit: time.Second, Check: w.checkPace, Again: 500 * time.Millisecond,
@@ -57,7 +57,7 @@ func (p *Pair) WatchQEMU(qemu platform.Monitored, waits func() (state bool, disk
 		},
 	})
 	endQEMU := p.by.Add(Part{
-		Name: PairPart(p.Pair, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkQEMU, Again: 2 * time.Second,
+		Name: VMPart(p.VM, "vm"), Every: HangLook, Limit: 2 * time.Second, Check: w.checkQEMU, Again: 2 * time.Second,
 		Tell: func(reason string) { hung("the VM does not answer: " + reason) },
 	})
 	return func() { endQEMU(); endPace() }

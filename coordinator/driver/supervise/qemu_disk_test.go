@@ -36,7 +36,7 @@ func TestPeerDiskHangs(t *testing.T) {
 			got <- v.Reason
 		}
 		hung := func(reason string) { t.Errorf("the VM is blamed: %s", reason) }
-		defer s.OfPair(PairOptions{Pair: "g", HeldBack: heldBack}).WatchQEMU(answeringQEMU{}, waits, hung)()
+		defer s.OfVM(VMOptions{VM: "g", HeldBack: heldBack}).WatchQEMU(answeringQEMU{}, waits, hung)()
 		select {
 		case reason := <-got:
 			if s.Sample().Failures["vm"] > 0 {
@@ -57,7 +57,7 @@ func TestOwnDiskHangs(t *testing.T) {
 		s := Start(zerolog.Nop())
 		defer s.Close()
 		got := make(chan string, 1)
-		p := s.OfPair(PairOptions{Pair: "g", CheckStall: func(time.Duration) string { return "its disk hangs" }})
+		p := s.OfVM(VMOptions{VM: "g", CheckStall: func(time.Duration) string { return "its disk hangs" }})
 		defer p.WatchQEMU(answeringQEMU{}, func() (bool, Awaits) { return false, Awaits{} }, func(reason string) { got <- reason })()
 		select {
 		case reason := <-got:

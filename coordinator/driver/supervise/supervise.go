@@ -101,8 +101,8 @@ const PartNotify = "notify"
 // partPace is a part of a VM that is in the state Failed while either host holds the VM back.
 const partPace = "pace"
 
-// PairPart returns the full name of a part of a VM.
-func PairPart(pair, part string) string { return "pair/" + pair + "/" + part }
+// VMPart returns the full name of a part of a VM.
+func VMPart(vm, part string) string { return "pair/" + vm + "/" + part }
 
 // The parts of a VM that colod cannot work without. systemd's watchdog is fed only while all of
 // them respond.

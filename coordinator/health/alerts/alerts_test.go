@@ -19,21 +19,21 @@ func healthy() *metrics.Snapshot {
 	s := &metrics.Snapshot{
 		Host: "a", CertExpires: start.AddDate(1, 0, 0), EtcdExpires: map[string]time.Time{"w:2379": start.AddDate(1, 0, 0)}, Peers: peers,
 		Supervision: metrics.Supervision{Failures: map[string]uint64{}},
-		Pairs: []metrics.Pair{{Status: &api.PairStatus{
+		VMs: []metrics.VM{{Status: &api.PairStatus{
 			Pair: "g", Node: "a", State: "protected", Role: "speaker", Speaker: "a", Generation: 9, Peers: peers,
 			Checkpoints: api.Checkpoints{Reasons: map[string]uint64{}},
 		}}},
 	}
-	s.Pairs[0].Traffic.Delay = new(loghist.Hist)
-	s.Pairs[0].Reports.Tolerances = []api.ToleranceUses{{Name: "date"}}
+	s.VMs[0].Traffic.Delay = new(loghist.Hist)
+	s.VMs[0].Reports.Tolerances = []api.ToleranceUses{{Name: "date"}}
 	return s
 }
 
 // fault changes the snapshot. It is applied every 10 seconds.
-type fault func(s *metrics.Snapshot, p *metrics.Pair)
+type fault func(s *metrics.Snapshot, p *metrics.VM)
 
 func failParts(names ...string) fault {
-	return func(s *metrics.Snapshot, _ *metrics.Pair) {
+	return func(s *metrics.Snapshot, _ *metrics.VM) {
 		s.Parts = nil
 		for _, name := range names {
 			s.Parts = append(s.Parts, api.SupervisedPart{Part: name, State: "failed", Reason: "it ends", Expiring: true})
@@ -54,7 +54,7 @@ func slowAmong(h *loghist.Hist, slow int) {
 // TestFind: 10 minutes of each fault give these titles, and every row is among them.
 func TestFind(t *testing.T) {
 	type S = metrics.Snapshot
-	type P = metrics.Pair
+	type P = metrics.VM
 	found := map[string]bool{}
 	for _, c := range []struct {
 		want  string
@@ -105,7 +105,7 @@ func TestFind(t *testing.T) {
 		var last []Finding
 		s := healthy()
 		for i := range 60 {
-			c.fault(s, &s.Pairs[0])
+			c.fault(s, &s.VMs[0])
 			last = e.Evaluate(start.Add(time.Duration(i)*10*time.Second), s)
 		}
 		var titles []string

@@ -38,14 +38,14 @@ func when(holds bool, m match) []match {
 }
 
 // eachVM evaluates a condition for each VM, and adds the VM's name as the label "pair".
-func eachVM(find func(*view, *metrics.Pair) []match) func(*view) []match {
+func eachVM(find func(*view, *metrics.VM) []match) func(*view) []match {
 	return func(v *view) (all []match) {
-		for i := range v.Pairs {
-			for _, m := range find(v, &v.Pairs[i]) {
+		for i := range v.VMs {
+			for _, m := range find(v, &v.VMs[i]) {
 				if m.labels == nil {
 					m.labels = labels{}
 				}
-				m.labels["pair"] = v.Pairs[i].Status.Pair
+				m.labels["pair"] = v.VMs[i].Status.Pair
 				all = append(all, m)
 			}
 		}
@@ -65,7 +65,7 @@ func (v *view) failed(part string) (reason string, failed bool) {
 	return "", false
 }
 
-func findTwoPrimaries(_ *view, p *metrics.Pair) []match {
+func findTwoPrimaries(_ *view, p *metrics.VM) []match {
 	i := slices.IndexFunc(p.Status.Peers, func(o api.Peer) bool { return o.Up && o.State == pair.Unprotected.String() })
 	if i < 0 || !isPrimary(p.Status) {
 		return nil
@@ -77,7 +77,7 @@ func findTwoPrimaries(_ *view, p *metrics.Pair) []match {
 // host is reported as unprotected anyway.
 func findLostPeers(v *view) (all []match) {
 	for _, o := range v.Peers {
-		missed := slices.ContainsFunc(v.Pairs, func(p metrics.Pair) bool {
+		missed := slices.ContainsFunc(v.VMs, func(p metrics.VM) bool {
 			st := p.Status
 			shutDown := st.State == pair.Stopped.String() && st.Speaker == ""
 			return !st.Protected() && !shutDown && slices.ContainsFunc(st.Peers, func(q api.Peer) bool { return q.Node == o.Node })
@@ -99,7 +99,7 @@ func findLostPaths(v *view) (all []match) {
 	return all
 }
 
-func findManyCheckpoints(v *view, p *metrics.Pair) []match {
+func findManyCheckpoints(v *view, p *metrics.VM) []match {
 	const span = 5 * time.Minute
 	c := &p.Status.Checkpoints
 	all, timed := v.increase("checkpoints "+p.Status.Pair, c.Count, span), v.increase("timer "+p.Status.Pair, c.Reasons["timer"], span)
@@ -202,7 +202,7 @@ func describePart(part string) string {
 	return part
 }
 
-func findHidingTolerances(v *view, p *metrics.Pair) (all []match) {
+func findHidingTolerances(v *view, p *metrics.VM) (all []match) {
 	for _, t := range p.Reports.Tolerances {
 		key := p.Status.Pair + " " + t.Name
 		followed, uses := v.increase("followed "+key, t.Followed, time.Hour), v.increase("uses "+key, t.Uses, time.Hour)

@@ -91,7 +91,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `colod_pair_unreachable == 1`,
 		Summary:     "{{ $labels.instance }} has no network to the clients of {{ $labels.pair }}",
 		Description: "Clients could not reach the VM on that host. Repair its bridge or network card, which colod status names.",
-		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.VM) []match {
 			return when(p.Status.Unreachable != "", match{reason: p.Status.Unreachable, quiet: isPrimary(p.Status)})
 		}),
 	},
@@ -107,7 +107,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `max without (` + perHost + `) (colod_pair_disks_parted) == 1`,
 		Summary:     "the disks of {{ $labels.pair }} have parted",
 		Description: "Two hosts have writes that the other one lacks, so the VM may be running with old data. colod keeps both disks. Find the right one, then run colod disk choose {{ $labels.pair }} HOST.",
-		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.VM) []match {
 			if st := p.Status; st.Disks != nil && st.Disks.Parted != "" {
 				return []match{{reason: st.Disks.Parted, quiet: st.Speaker != "" && st.Speaker != st.Node}}
 			}
@@ -120,7 +120,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "the backup of {{ $labels.pair }} on {{ $labels.instance }} has failed",
 		Description: "The VM is not affected, and its older backups are kept. colod status shows the cause. Fix it, and run the backup again.",
 		Advice:      "Fix the cause, and run the backup again. The VM is not affected, and its older backups are kept.",
-		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.VM) []match {
 			if b := p.Status.LastBackup; b != nil && b.Error != "" {
 				return []match{{reason: b.Error}}
 			}
@@ -132,7 +132,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `colod_backup_overdue == 1`,
 		Summary:     "{{ $labels.pair }} has had no backup for two nights",
 		Description: "The nightly run on {{ $labels.instance }} did not start, hangs or failed. Check systemctl status colod-nightly.timer and journalctl -u colod-nightly there.",
-		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.VM) []match {
 			return when(p.Status.BackupOverdue != "", match{reason: p.Status.BackupOverdue})
 		}),
 	},
@@ -186,7 +186,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "{{ $labels.pair }} changes its roles again and again",
 		Description: "It lost its primary or its secondary several times in ten minutes. colod events {{ $labels.pair }} shows why.",
 		Once:        true,
-		Find: eachVM(func(v *view, p *metrics.Pair) []match {
+		Find: eachVM(func(v *view, p *metrics.VM) []match {
 			n := v.changes("generation "+p.Status.Pair, p.Status.Generation, 10*time.Minute)
 			faults := v.increase("faults "+p.Status.Pair, p.Faults, 10*time.Minute)
 			return when(n > 4 && faults > 1, match{quiet: !isPrimary(p.Status) || p.Status.Maintenance != nil})
@@ -208,7 +208,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "checkpoints pause {{ $labels.pair }} for {{ $value | humanizeDuration }}",
 		Description: "The VM changes much memory between checkpoints, or the network between the hosts is slow.",
 		Once:        true,
-		Find: eachVM(func(v *view, p *metrics.Pair) []match {
+		Find: eachVM(func(v *view, p *metrics.VM) []match {
 			// A VM may resume before the transfer ends, but its output waits. So its clients see a
 			// pause for the whole transfer.
 			found := append(v.findSlow("pauses "+p.Status.Pair, &p.Took.Stop, 250*time.Millisecond),
@@ -222,7 +222,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "clients of {{ $labels.pair }} wait {{ $value | humanizeDuration }} for colod",
 		Description: "99 of 100 frames wait less. Check divergences, the load of both hosts, and the network between them.",
 		Once:        true,
-		Find: eachVM(func(v *view, p *metrics.Pair) []match {
+		Find: eachVM(func(v *view, p *metrics.VM) []match {
 			return v.findSlow("frames "+p.Status.Pair, p.Traffic.Delay, 500*time.Millisecond)
 		}),
 	},
@@ -232,7 +232,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "colod on {{ $labels.instance }} is too slow for {{ $labels.pair }}",
 		Description: "Frames are lost before they can be compared, and each loss costs a checkpoint. colod needs more CPU.",
 		Once:        true,
-		Find: eachVM(func(v *view, p *metrics.Pair) []match {
+		Find: eachVM(func(v *view, p *metrics.VM) []match {
 			// A single loss counts for the whole span, so the span must be shorter than For.
 			n := v.increase("lost "+p.Status.Pair, p.Traffic.InputLost+p.Traffic.OutputLost, 4*time.Minute)
 			return when(n > 0, match{reason: fmt.Sprintf("%d frames were lost in 4 minutes", n)})
@@ -244,7 +244,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Summary:     "the clock of {{ $labels.pair }} has lost {{ $value | humanizeDuration }}",
 		Description: "Each checkpoint pauses the VM's clock, and colod cannot set it. Install qemu-guest-agent in the VM. If it runs already, the VM may lack its port, which colod reboot VM adds. A time service in the VM may have corrected the clock, which colod cannot see.",
 		Once:        true,
-		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.VM) []match {
 			lost := time.Duration(p.Status.TimeLostMS) * time.Millisecond
 			return when(lost > 10*time.Second, match{value: lost.Round(time.Second).String()})
 		}),
@@ -254,7 +254,7 @@ Second: no host that had the VM until it went down can be scraped, for up to a w
 		Expr:        `colod_pair_maintenance == 1`,
 		Summary:     "{{ $labels.pair }} has been in maintenance for hours",
 		Description: "No host takes over automatically. colod maintenance off ends it.",
-		Find: eachVM(func(_ *view, p *metrics.Pair) []match {
+		Find: eachVM(func(_ *view, p *metrics.VM) []match {
 			if st := p.Status; st.Maintenance != nil {
 				return []match{{reason: st.Maintenance.Why, quiet: st.Speaker != "" && st.Speaker != st.Node}}
 			}

@@ -88,7 +88,7 @@ const maxAuditLine = 256 << 10
 
 // Last returns the last n entries. If a VM is named, only that VM's entries count. Lines that are
 // not entries, such as a line that a crash cut short, are left out.
-func (a *Log) Last(n int, pair string) ([]api.AuditEntry, error) {
+func (a *Log) Last(n int, vm string) ([]api.AuditEntry, error) {
 	f, err := os.Open(a.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return []api.AuditEntry{}, nil
@@ -102,7 +102,7 @@ func (a *Log) Last(n int, pair string) ([]api.AuditEntry, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read audit log: %w", err)
 		}
-		if pair != "" && e.Pair != pair {
+		if vm != "" && e.Pair != vm {
 			continue
 		}
 		if all = append(all, hideFenceArgs(e)); len(all) > n {

@@ -39,7 +39,7 @@ func newTestSite(t *testing.T) *testSite {
 func (s *testSite) boot(name, other string) {
 	never := func(string) bool { return false }
 	s.hosts[name] = &testHost{
-		m: pair.New(pair.Config{Pair: "g", Self: name, Peers: []string{other}, First: name == "a", AutoProtect: true, Strict: true}),
+		m: pair.New(pair.Config{VM: "g", Self: name, Peers: []string{other}, First: name == "a", AutoProtect: true, Strict: true}),
 		n: &Narrator{VM: "g", Self: name, HasLeft: never},
 	}
 	s.do(name, pair.Start{Boot: uint64(s.now) + 1})

@@ -173,18 +173,18 @@ func paths(tell func(sink, *api.PeerPath)) func(sink, *Snapshot) {
 	})
 }
 
-func pairs(tell func(sink, *Pair)) func(sink, *Snapshot) {
+func vms(tell func(sink, *VM)) func(sink, *Snapshot) {
 	return func(s sink, n *Snapshot) {
-		for i := range n.Pairs {
-			s.prefix = []string{n.Pairs[i].Status.Pair}
-			tell(s, &n.Pairs[i])
+		for i := range n.VMs {
+			s.prefix = []string{n.VMs[i].Status.Pair}
+			tell(s, &n.VMs[i])
 		}
 	}
 }
 
 // cards makes the function of a family with one counter per network card.
 func cards(count func(*Card) uint64) func(sink, *Snapshot) {
-	return pairs(func(s sink, p *Pair) {
+	return vms(func(s sink, p *VM) {
 		for i := range p.Cards {
 			s.count(count(&p.Cards[i]), p.Cards[i].MAC)
 		}
@@ -193,7 +193,7 @@ func cards(count func(*Card) uint64) func(sink, *Snapshot) {
 
 // tolerances makes the function of a family with one counter per tolerance rule.
 func tolerances(count func(*api.ToleranceUses) uint64) func(sink, *Snapshot) {
-	return pairs(func(s sink, p *Pair) {
+	return vms(func(s sink, p *VM) {
 		by := map[string]uint64{}
 		for i := range p.Reports.Tolerances {
 			t := &p.Reports.Tolerances[i]

@@ -18,7 +18,7 @@ type spent struct {
 
 // addSpent records the cost of one more interval. Only intervals of the current protection count,
 // without the first copy.
-func (s *series) addSpent(length time.Duration, p *Pair) {
+func (s *series) addSpent(length time.Duration, p *VM) {
 	was := &s.last
 	if !isProtectedPrimary(p.Status) || !isProtectedPrimary(was.Status) {
 		s.spent = nil
@@ -45,10 +45,10 @@ func diskBytes(st *api.PairStatus) uint64 {
 
 // Cost returns what protection has cost a VM in the last minute; nil unless the VM is protected and
 // its primary runs on this host.
-func (s *Series) Cost(pair string) *api.Cost {
+func (s *Series) Cost(vm string) *api.Cost {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sr := s.pairs[pair]
+	sr := s.vms[vm]
 	if sr == nil || len(sr.spent) == 0 {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 // TestCost: the cost is that of the last minute of the present protection.
 func TestCost(t *testing.T) {
 	s, now := NewSeries(), time.Now()
-	var p Pair
+	var p VM
 	var checkpoints uint64
 	add := func(state string, pause time.Duration) {
 		checkpoints++
@@ -20,7 +20,7 @@ func TestCost(t *testing.T) {
 		p.Took.Stop.Add(pause)
 		p.Took.Delay.Add(2 * pause)
 		now = now.Add(time.Second)
-		s.Add(now, &Snapshot{Pairs: []Pair{p}})
+		s.Add(now, &Snapshot{VMs: []VM{p}})
 	}
 	for range 30 {
 		add("protected", 400*time.Millisecond)

@@ -68,76 +68,76 @@ var families = []Family{
 	{"colod_path_rtt_seconds", Gauge, "seconds", []string{"peer", "path"}, "Median round trip of the last heartbeats over the path.", paths(func(s sink, p *api.PeerPath) { s.micros(p.RTTP50US) })},
 	{"colod_path_heartbeats_lost_total", Counter, "", []string{"peer", "path"}, "Heartbeats over the path that were not answered.", paths(func(s sink, p *api.PeerPath) { s.count(p.Lost) })},
 
-	{"colod_pair_state", Gauge, "", []string{"pair", "state"}, "1 for the state in which the VM is on this host, 0 for all others.", pairs(func(s sink, p *Pair) {
+	{"colod_pair_state", Gauge, "", []string{"pair", "state"}, "1 for the state in which the VM is on this host, 0 for all others.", vms(func(s sink, p *VM) {
 		for _, st := range s.c.states {
 			s.flag(st == p.Status.State, st)
 		}
 	})},
-	{"colod_pair_verdict", Gauge, "", []string{"pair", "code", "level"}, "Always 1. The labels say how the VM is as a whole, as colod status shows it, and are the same on every host.", pairs(func(s sink, p *Pair) {
+	{"colod_pair_verdict", Gauge, "", []string{"pair", "code", "level"}, "Always 1. The labels say how the VM is as a whole, as colod status shows it, and are the same on every host.", vms(func(s sink, p *VM) {
 		if v := p.Status.Verdict; v != nil {
 			s.gauge(1, v.Code, string(v.Level))
 		}
 	})},
-	{"colod_pair_state_since_time_seconds", Gauge, "seconds", []string{"pair"}, "When the VM's state began, in Unix time.", pairs(func(s sink, p *Pair) { s.at(p.Status.Since) })},
-	{"colod_pair_speaker", Gauge, "", []string{"pair"}, "1 if this host is the primary: its copy's output reaches clients.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Role == "speaker") })},
-	{"colod_pair_protected", Gauge, "", []string{"pair"}, "1 while either side may be lost without loss of service.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Protected()) })},
-	{"colod_pair_paused", Gauge, "", []string{"pair"}, "1 while an operator has paused the VM.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Paused && p.Status.Halted == "") })},
-	{"colod_pair_halted", Gauge, "", []string{"pair"}, "1 while the VM does not run, although no operator paused it. Its system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Halted != "") })},
-	{"colod_guest_crashes_total", Counter, "", []string{"pair", "kind"}, "Crashes of the VM's copy on this host, by kind: panic, dump (a panic with a dump of the VM's memory), or hang. Only for VMs with `vm.on_crash: reboot`.", pairs(func(s sink, p *Pair) { s.reasons(p.Crashes) })},
-	{"colod_pair_faults_total", Counter, "", []string{"pair"}, "Faults that this host has told in `colod events`, such as a takeover, a lost secondary or a failed start. Requested moves and restarts do not count.", pairs(func(s sink, p *Pair) { s.count(p.Faults) })},
-	{"colod_pair_unreachable", Gauge, "", []string{"pair"}, "1 while clients cannot reach the VM on this host: its bridge does not exist or has no carrier. colod status shows which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Unreachable != "") })},
-	{"colod_backup_failed", Gauge, "", []string{"pair"}, "1 if the last regular backup (`colod backup --keep`) on this host has failed.", pairs(func(s sink, p *Pair) {
+	{"colod_pair_state_since_time_seconds", Gauge, "seconds", []string{"pair"}, "When the VM's state began, in Unix time.", vms(func(s sink, p *VM) { s.at(p.Status.Since) })},
+	{"colod_pair_speaker", Gauge, "", []string{"pair"}, "1 if this host is the primary: its copy's output reaches clients.", vms(func(s sink, p *VM) { s.flag(p.Status.Role == "speaker") })},
+	{"colod_pair_protected", Gauge, "", []string{"pair"}, "1 while either side may be lost without loss of service.", vms(func(s sink, p *VM) { s.flag(p.Status.Protected()) })},
+	{"colod_pair_paused", Gauge, "", []string{"pair"}, "1 while an operator has paused the VM.", vms(func(s sink, p *VM) { s.flag(p.Status.Paused && p.Status.Halted == "") })},
+	{"colod_pair_halted", Gauge, "", []string{"pair"}, "1 while the VM does not run, although no operator paused it. Its system crashed, hangs or suspended itself, KVM cannot run it, or a disk is full or fails.", vms(func(s sink, p *VM) { s.flag(p.Status.Halted != "") })},
+	{"colod_guest_crashes_total", Counter, "", []string{"pair", "kind"}, "Crashes of the VM's copy on this host, by kind: panic, dump (a panic with a dump of the VM's memory), or hang. Only for VMs with `vm.on_crash: reboot`.", vms(func(s sink, p *VM) { s.reasons(p.Crashes) })},
+	{"colod_pair_faults_total", Counter, "", []string{"pair"}, "Faults that this host has told in `colod events`, such as a takeover, a lost secondary or a failed start. Requested moves and restarts do not count.", vms(func(s sink, p *VM) { s.count(p.Faults) })},
+	{"colod_pair_unreachable", Gauge, "", []string{"pair"}, "1 while clients cannot reach the VM on this host: its bridge does not exist or has no carrier. colod status shows which.", vms(func(s sink, p *VM) { s.flag(p.Status.Unreachable != "") })},
+	{"colod_backup_failed", Gauge, "", []string{"pair"}, "1 if the last regular backup (`colod backup --keep`) on this host has failed.", vms(func(s sink, p *VM) {
 		if b := p.Status.LastBackup; b != nil {
 			s.flag(b.Error != "")
 		}
 	})},
-	{"colod_backup_overdue", Gauge, "", []string{"pair"}, "1 if this host is to make the VM's nightly backups, and the last two are missing.", pairs(func(s sink, p *Pair) { s.flag(p.Status.BackupOverdue != "") })},
-	{"colod_backup_last_time_seconds", Gauge, "seconds", []string{"pair"}, "When the last regular backup failed on this host or succeeded on any, in Unix time.", pairs(func(s sink, p *Pair) {
+	{"colod_backup_overdue", Gauge, "", []string{"pair"}, "1 if this host is to make the VM's nightly backups, and the last two are missing.", vms(func(s sink, p *VM) { s.flag(p.Status.BackupOverdue != "") })},
+	{"colod_backup_last_time_seconds", Gauge, "seconds", []string{"pair"}, "When the last regular backup failed on this host or succeeded on any, in Unix time.", vms(func(s sink, p *VM) {
 		if b := p.Status.LastBackup; b != nil {
 			s.at(b.Time)
 		}
 	})},
-	{"colod_pair_awaits_start", Gauge, "", []string{"pair"}, "1 while the VM is off in a reboot, a restart or a rollback, and is to run again.", pairs(func(s sink, p *Pair) { s.flag(p.Status.StartsAfter != "") })},
-	{"colod_pair_disks_parted", Gauge, "", []string{"pair"}, "1 while the disks of two hosts have parted, and a person has to choose between them.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Parted != "") })},
-	{"colod_pair_disks_damaged", Gauge, "", []string{"pair"}, "1 while the disks of one host are known to differ from those of the other one. colod status shows which.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Disks != nil && p.Status.Disks.Damaged != "") })},
-	{"colod_pair_disks_verified_time_seconds", Gauge, "seconds", []string{"pair"}, "When the disks of both hosts were last compared from this host while the VM was protected, in Unix time.", pairs(func(s sink, p *Pair) {
+	{"colod_pair_awaits_start", Gauge, "", []string{"pair"}, "1 while the VM is off in a reboot, a restart or a rollback, and is to run again.", vms(func(s sink, p *VM) { s.flag(p.Status.StartsAfter != "") })},
+	{"colod_pair_disks_parted", Gauge, "", []string{"pair"}, "1 while the disks of two hosts have parted, and a person has to choose between them.", vms(func(s sink, p *VM) { s.flag(p.Status.Disks != nil && p.Status.Disks.Parted != "") })},
+	{"colod_pair_disks_damaged", Gauge, "", []string{"pair"}, "1 while the disks of one host are known to differ from those of the other one. colod status shows which.", vms(func(s sink, p *VM) { s.flag(p.Status.Disks != nil && p.Status.Disks.Damaged != "") })},
+	{"colod_pair_disks_verified_time_seconds", Gauge, "seconds", []string{"pair"}, "When the disks of both hosts were last compared from this host while the VM was protected, in Unix time.", vms(func(s sink, p *VM) {
 		if d := p.Status.Disks; d != nil && d.Verified != nil {
 			s.at(d.Verified.Time)
 		}
 	})},
-	{"colod_pair_maintenance", Gauge, "", []string{"pair"}, "1 while maintenance holds automatic actions.", pairs(func(s sink, p *Pair) { s.flag(p.Status.Maintenance != nil) })},
-	{"colod_pair_vm_runs", Gauge, "", []string{"pair"}, "1 while a QEMU of the VM runs on this host.", pairs(func(s sink, p *Pair) { s.flag(p.Status.VM != nil) })},
-	{"colod_pair_generation", Gauge, "", []string{"pair"}, "Generation of the ownership record. It grows at every change of roles.", pairs(func(s sink, p *Pair) { s.gauge(float64(p.Status.Generation)) })},
+	{"colod_pair_maintenance", Gauge, "", []string{"pair"}, "1 while maintenance holds automatic actions.", vms(func(s sink, p *VM) { s.flag(p.Status.Maintenance != nil) })},
+	{"colod_pair_vm_runs", Gauge, "", []string{"pair"}, "1 while a QEMU of the VM runs on this host.", vms(func(s sink, p *VM) { s.flag(p.Status.VM != nil) })},
+	{"colod_pair_generation", Gauge, "", []string{"pair"}, "Generation of the ownership record. It grows at every change of roles.", vms(func(s sink, p *VM) { s.gauge(float64(p.Status.Generation)) })},
 
-	{"colod_guest_clock_lag_seconds", Gauge, "seconds", []string{"pair"}, "How far the VM's clock is behind its host's, below 0 if it is ahead. Only on the primary's host, for VMs whose guest agent answers.", pairs(func(s sink, p *Pair) {
+	{"colod_guest_clock_lag_seconds", Gauge, "seconds", []string{"pair"}, "How far the VM's clock is behind its host's, below 0 if it is ahead. Only on the primary's host, for VMs whose guest agent answers.", vms(func(s sink, p *VM) {
 		if g := p.Status.Clock; g != nil && g.LagMS != nil {
 			s.gauge(*g.LagMS / 1000)
 		}
 	})},
-	{"colod_guest_time_lost_seconds", Gauge, "seconds", []string{"pair"}, "How long pauses have stopped the VM's clock since it booted, or since its guest agent last answered. Only on the primary's host, while colod cannot set the clock.", pairs(func(s sink, p *Pair) {
+	{"colod_guest_time_lost_seconds", Gauge, "seconds", []string{"pair"}, "How long pauses have stopped the VM's clock since it booted, or since its guest agent last answered. Only on the primary's host, while colod cannot set the clock.", vms(func(s sink, p *VM) {
 		if ms := p.Status.TimeLostMS; ms > 0 {
 			s.gauge(float64(ms) / 1000)
 		}
 	})},
 
-	{"colod_released_frames_total", Counter, "", []string{"pair", "why"}, "Released frames of the VM: agreed (both copies sent them), covered (by a checkpoint), or alone (the VM was unprotected). It leaves out acknowledgements that colod has made or lowered, and datagrams that are not compared.", pairs(func(s sink, p *Pair) {
+	{"colod_released_frames_total", Counter, "", []string{"pair", "why"}, "Released frames of the VM: agreed (both copies sent them), covered (by a checkpoint), or alone (the VM was unprotected). It leaves out acknowledgements that colod has made or lowered, and datagrams that are not compared.", vms(func(s sink, p *VM) {
 		s.count(p.Traffic.Agreed, "agreed")
 		s.count(p.Traffic.Covered, "covered")
 		s.count(p.Traffic.Alone, "alone")
 	})},
-	{"colod_released_bytes_total", Counter, "bytes", []string{"pair"}, "Released bytes of the VM. They include colod's acknowledgements, and datagrams that are not compared.", pairs(func(s sink, p *Pair) { s.count(p.Traffic.ReleasedBytes) })},
-	{"colod_hold_seconds", Histogram, "seconds", []string{"pair"}, "How long frames waited until the other copy had sent the same.", pairs(func(s sink, p *Pair) { s.hist(p.Traffic.Hold) })},
-	{"colod_release_delay_seconds", Histogram, "seconds", []string{"pair"}, "How long released frames waited for any reason: the delay that clients see.", pairs(func(s sink, p *Pair) { s.hist(p.Traffic.Delay) })},
-	{"colod_hold_budget_seconds", Gauge, "seconds", []string{"pair"}, "Present comparison timeout: how long a frame may wait for the other copy before a checkpoint is taken. It is 0 on the secondary's host.", pairs(func(s sink, p *Pair) { s.gauge(p.Traffic.Budget.Seconds()) })},
-	{"colod_held_frames", Gauge, "", []string{"pair"}, "Frames that are waiting now.", pairs(func(s sink, p *Pair) { s.gauge(float64(p.Traffic.Held)) })},
-	{"colod_mirrored_frames_total", Counter, "", []string{"pair"}, "Input frames passed on to, or received from, the other side.", pairs(func(s sink, p *Pair) { s.count(p.Traffic.Mirrored) })},
-	{"colod_lost_frames_total", Counter, "", []string{"pair", "direction"}, "Frames of the VM (out) and of clients (in) that were lost before comparison. A checkpoint repairs the loss, and one checkpoint can repair many.", pairs(func(s sink, p *Pair) {
+	{"colod_released_bytes_total", Counter, "bytes", []string{"pair"}, "Released bytes of the VM. They include colod's acknowledgements, and datagrams that are not compared.", vms(func(s sink, p *VM) { s.count(p.Traffic.ReleasedBytes) })},
+	{"colod_hold_seconds", Histogram, "seconds", []string{"pair"}, "How long frames waited until the other copy had sent the same.", vms(func(s sink, p *VM) { s.hist(p.Traffic.Hold) })},
+	{"colod_release_delay_seconds", Histogram, "seconds", []string{"pair"}, "How long released frames waited for any reason: the delay that clients see.", vms(func(s sink, p *VM) { s.hist(p.Traffic.Delay) })},
+	{"colod_hold_budget_seconds", Gauge, "seconds", []string{"pair"}, "Present comparison timeout: how long a frame may wait for the other copy before a checkpoint is taken. It is 0 on the secondary's host.", vms(func(s sink, p *VM) { s.gauge(p.Traffic.Budget.Seconds()) })},
+	{"colod_held_frames", Gauge, "", []string{"pair"}, "Frames that are waiting now.", vms(func(s sink, p *VM) { s.gauge(float64(p.Traffic.Held)) })},
+	{"colod_mirrored_frames_total", Counter, "", []string{"pair"}, "Input frames passed on to, or received from, the other side.", vms(func(s sink, p *VM) { s.count(p.Traffic.Mirrored) })},
+	{"colod_lost_frames_total", Counter, "", []string{"pair", "direction"}, "Frames of the VM (out) and of clients (in) that were lost before comparison. A checkpoint repairs the loss, and one checkpoint can repair many.", vms(func(s sink, p *VM) {
 		s.count(p.Traffic.OutputLost, "out")
 		s.count(p.Traffic.InputLost, "in")
 	})},
-	{"colod_refused_frames_total", Counter, "", []string{"pair"}, "Frames that the kernel discarded instead of sending them: longer than the device's MTU, impossible to segment, or dropped by the device's queue.", pairs(func(s sink, p *Pair) { s.count(p.Traffic.Refused) })},
-	{"colod_rewritten_connections", Gauge, "", []string{"pair"}, "Open connections that survived a takeover.", pairs(func(s sink, p *Pair) { s.gauge(float64(p.Traffic.Rewritten)) })},
-	{"colod_link_bytes_total", Counter, "bytes", []string{"pair", "direction"}, "Bytes over the net link between the hosts, before encryption.", pairs(func(s sink, p *Pair) {
+	{"colod_refused_frames_total", Counter, "", []string{"pair"}, "Frames that the kernel discarded instead of sending them: longer than the device's MTU, impossible to segment, or dropped by the device's queue.", vms(func(s sink, p *VM) { s.count(p.Traffic.Refused) })},
+	{"colod_rewritten_connections", Gauge, "", []string{"pair"}, "Open connections that survived a takeover.", vms(func(s sink, p *VM) { s.gauge(float64(p.Traffic.Rewritten)) })},
+	{"colod_link_bytes_total", Counter, "bytes", []string{"pair", "direction"}, "Bytes over the net link between the hosts, before encryption.", vms(func(s sink, p *VM) {
 		s.count(p.Traffic.LinkIn, "in")
 		s.count(p.Traffic.LinkOut, "out")
 	})},
@@ -147,21 +147,21 @@ var families = []Family{
 	{"colod_card_mirrored_frames_total", Counter, "", []string{"pair", "mac"}, "Input frames of one network card that were passed on to, or received from, the other side, for a VM with several.", cards(func(c *Card) uint64 { return c.Mirrored })},
 	{"colod_card_divergences_total", Counter, "", []string{"pair", "mac"}, "Differences between the output of the two copies on one network card, for a VM with several.", cards(func(c *Card) uint64 { return c.Divergences })},
 
-	{"colod_checkpoints_total", Counter, "", []string{"pair"}, "Checkpoints taken while this host was the primary.", pairs(func(s sink, p *Pair) { s.count(p.Status.Checkpoints.Count) })},
-	{"colod_checkpoint_reasons_total", Counter, "", []string{"pair", "reason"}, "Reasons of checkpoints; one may have several.", pairs(func(s sink, p *Pair) { s.reasons(p.Status.Checkpoints.Reasons) })},
-	{"colod_checkpoint_state_bytes_total", Counter, "bytes", []string{"pair"}, "State sent by checkpoints, without the first copy.", pairs(func(s sink, p *Pair) { s.count(p.Status.Checkpoints.Bytes) })},
-	{"colod_checkpoint_stop_seconds", Histogram, "seconds", []string{"pair"}, "How long a checkpoint paused the VM.", pairs(func(s sink, p *Pair) { s.hist(&p.Took.Stop) })},
-	{"colod_checkpoint_transfer_seconds", Histogram, "seconds", []string{"pair"}, "How long it took to send the state of a checkpoint.", pairs(func(s sink, p *Pair) { s.hist(&p.Took.Transfer) })},
-	{"colod_checkpoint_phase_seconds", Histogram, "seconds", []string{"pair", "phase"}, "Duration of each phase of a checkpoint: buffer (output waited before the request), request (until the VM was paused), transfer (until the other side had the whole state), load (until the VM ran again, if it had not yet), release (until the output was sent).", pairs(func(s sink, p *Pair) {
+	{"colod_checkpoints_total", Counter, "", []string{"pair"}, "Checkpoints taken while this host was the primary.", vms(func(s sink, p *VM) { s.count(p.Status.Checkpoints.Count) })},
+	{"colod_checkpoint_reasons_total", Counter, "", []string{"pair", "reason"}, "Reasons of checkpoints; one may have several.", vms(func(s sink, p *VM) { s.reasons(p.Status.Checkpoints.Reasons) })},
+	{"colod_checkpoint_state_bytes_total", Counter, "bytes", []string{"pair"}, "State sent by checkpoints, without the first copy.", vms(func(s sink, p *VM) { s.count(p.Status.Checkpoints.Bytes) })},
+	{"colod_checkpoint_stop_seconds", Histogram, "seconds", []string{"pair"}, "How long a checkpoint paused the VM.", vms(func(s sink, p *VM) { s.hist(&p.Took.Stop) })},
+	{"colod_checkpoint_transfer_seconds", Histogram, "seconds", []string{"pair"}, "How long it took to send the state of a checkpoint.", vms(func(s sink, p *VM) { s.hist(&p.Took.Transfer) })},
+	{"colod_checkpoint_phase_seconds", Histogram, "seconds", []string{"pair", "phase"}, "Duration of each phase of a checkpoint: buffer (output waited before the request), request (until the VM was paused), transfer (until the other side had the whole state), load (until the VM ran again, if it had not yet), release (until the output was sent).", vms(func(s sink, p *VM) {
 		for i := range p.Took.Phases {
 			s.hist(&p.Took.Phases[i], tally.PhaseNames[i])
 		}
 	})},
-	{"colod_checkpoint_delay_seconds", Histogram, "seconds", []string{"pair"}, "The sum of a checkpoint's phases: how long the oldest output that it released had waited.", pairs(func(s sink, p *Pair) { s.hist(&p.Took.Delay) })},
-	{"colod_divergences_total", Counter, "", []string{"pair", "reason"}, "Differences between the output of the two copies.", pairs(func(s sink, p *Pair) { s.reasons(p.Status.Divergences.ByReason) })},
-	{"colod_divergence_reports_total", Counter, "", []string{"pair", "cause"}, "Divergences with a report, by cause.", pairs(func(s sink, p *Pair) { s.reasons(p.Reports.Reports.ByCause) })},
+	{"colod_checkpoint_delay_seconds", Histogram, "seconds", []string{"pair"}, "The sum of a checkpoint's phases: how long the oldest output that it released had waited.", vms(func(s sink, p *VM) { s.hist(&p.Took.Delay) })},
+	{"colod_divergences_total", Counter, "", []string{"pair", "reason"}, "Differences between the output of the two copies.", vms(func(s sink, p *VM) { s.reasons(p.Status.Divergences.ByReason) })},
+	{"colod_divergence_reports_total", Counter, "", []string{"pair", "cause"}, "Divergences with a report, by cause.", vms(func(s sink, p *VM) { s.reasons(p.Reports.Reports.ByCause) })},
 	{"colod_tolerance_uses_total", Counter, "", []string{"pair", "rule"}, "Differences that a tolerance hid.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Uses })},
 	{"colod_tolerance_bytes_total", Counter, "bytes", []string{"pair", "rule"}, "Differing bytes that a tolerance hid. For datagrams that are not compared, all bytes.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Bytes })},
 	{"colod_tolerance_divergences_total", Counter, "", []string{"pair", "rule"}, "Divergences that can be a consequence of what a tolerance has hidden in the same connection: it may hide too much.", tolerances(func(t *api.ToleranceUses) uint64 { return t.Followed })},
-	{"colod_divergence_reports_left_out_total", Counter, "", []string{"pair", "why"}, "Divergences without a report: too many at once (rate, queue), or no space (disk).", pairs(func(s sink, p *Pair) { s.reasons(p.Reports.Reports.LeftOut) })},
+	{"colod_divergence_reports_left_out_total", Counter, "", []string{"pair", "why"}, "Divergences without a report: too many at once (rate, queue), or no space (disk).", vms(func(s sink, p *VM) { s.reasons(p.Reports.Reports.LeftOut) })},
 }

@@ -41,7 +41,7 @@ func sample() Snapshot {
 		Supervision: Supervision{Parts: map[string]uint64{"ok": 9, "failed": 1}, Failures: map[string]uint64{"vm": 2, "path": 0},
 			Actions: map[string]uint64{"vm": 3}, HeartbeatRestarts: 1, Witness: &Witness{Problem: "it is full: empty it"}},
 		Peers: []api.Peer{{Node: "b", Up: true, RTTUS: 250, Paths: []api.PeerPath{{Up: true, RTTP50US: 1000, Lost: 3}, {Path: 1}}}, {Node: "c"}},
-		Pairs: []Pair{{
+		VMs: []VM{{
 			Status: &api.PairStatus{
 				Verdict: &verdict.Verdict{Code: verdict.Damaged, Level: verdict.Warning},
 				Pair:    "g", State: "protected", Role: "speaker", Standby: "b", VM: &api.VMStatus{}, Generation: 4, Since: time.Unix(1500, 0),
@@ -174,7 +174,7 @@ func TestLint(t *testing.T) {
 // TestEmpty: a VM without a data path has all its metrics nevertheless, and
 // a host without VMs its own.
 func TestEmpty(t *testing.T) {
-	text := scrape(t, registry(Snapshot{Pairs: []Pair{{Status: &api.PairStatus{Pair: "g"}}}}))
+	text := scrape(t, registry(Snapshot{VMs: []VM{{Status: &api.PairStatus{Pair: "g"}}}}))
 	if !strings.Contains(text, `colod_hold_seconds_count{pair="g"} 0`) {
 		t.Errorf("no empty histogram in\n%s", text)
 	}
@@ -186,7 +186,7 @@ func TestEmpty(t *testing.T) {
 func TestHostileNames(t *testing.T) {
 	evil := "\"}\n# HELP x \x00\xff\x1b[31m" + strings.Repeat("é", 500)
 	st := &api.PairStatus{Pair: evil, Checkpoints: api.Checkpoints{Reasons: map[string]uint64{}}, Divergences: api.Divergences{ByReason: map[string]uint64{}}}
-	n := Snapshot{Host: evil, Version: evil, Pairs: []Pair{{Status: st}}}
+	n := Snapshot{Host: evil, Version: evil, VMs: []VM{{Status: st}}}
 	for i := range 1000 {
 		st.Divergences.ByReason[strings.Repeat("x", i%100)+evil+string(rune('a'+i))] = 1
 		st.Checkpoints.Reasons[strings.Repeat("y", i)] = 1

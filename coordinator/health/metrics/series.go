@@ -15,12 +15,12 @@ const Kept = 900
 // Series keeps the latest points of each VM. A point has the rates and quantiles of the interval
 // between two snapshots. Safe for use by many goroutines.
 type Series struct {
-	mu    sync.Mutex
-	pairs map[string]*series
+	mu  sync.Mutex
+	vms map[string]*series
 }
 
 type series struct {
-	last   Pair
+	last   VM
 	at     time.Time
 	next   uint64
 	points []api.Point // a ring once it is full
@@ -28,7 +28,7 @@ type series struct {
 }
 
 // NewSeries makes an empty history.
-func NewSeries() *Series { return &Series{pairs: map[string]*series{}} }
+func NewSeries() *Series { return &Series{vms: map[string]*series{}} }
 
 // Add adds a point for each VM in a snapshot that was taken at now. VMs that the snapshot lacks are
 // forgotten.
@@ -36,22 +36,22 @@ func (s *Series) Add(now time.Time, n *Snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen := map[string]bool{}
-	for i := range n.Pairs {
-		p := &n.Pairs[i]
+	for i := range n.VMs {
+		p := &n.VMs[i]
 		seen[p.Status.Pair] = true
-		sr := s.pairs[p.Status.Pair]
+		sr := s.vms[p.Status.Pair]
 		if sr == nil {
-			s.pairs[p.Status.Pair] = &series{last: *p, at: now, next: 1}
+			s.vms[p.Status.Pair] = &series{last: *p, at: now, next: 1}
 			continue
 		}
 		if now.Sub(sr.at) > 0 {
 			sr.add(now, p)
 		}
 	}
-	maps.DeleteFunc(s.pairs, func(name string, _ *series) bool { return !seen[name] })
+	maps.DeleteFunc(s.vms, func(name string, _ *series) bool { return !seen[name] })
 }
 
-func (s *series) add(now time.Time, p *Pair) {
+func (s *series) add(now time.Time, p *VM) {
 	sec := now.Sub(s.at).Seconds()
 	was := &s.last
 	rate := func(now, before uint64) float64 { return float64(grown(now, before)) / sec }
@@ -89,10 +89,10 @@ func (s *series) add(now time.Time, p *Pair) {
 // After returns the points of a VM whose ID is above after, oldest first, and whether the VM is
 // known. An ID that was never given out must come from an earlier colod, so all points are returned
 // for it.
-func (s *Series) After(pair string, after uint64) ([]api.Point, bool) {
+func (s *Series) After(vm string, after uint64) ([]api.Point, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sr := s.pairs[pair]
+	sr := s.vms[vm]
 	if sr == nil {
 		return nil, false
 	}

@@ -14,13 +14,13 @@ import (
 func TestSeries(t *testing.T) {
 	s := NewSeries()
 	at := time.Unix(1000, 0)
-	p := Pair{
+	p := VM{
 		Status:  &api.PairStatus{Pair: "g", State: "solo", Divergences: api.Divergences{ByReason: map[string]uint64{"payload": 7}}},
 		Traffic: proxy.Stats{Delay: hist(time.Second)},
 	}
 	add := func(after time.Duration) {
 		at = at.Add(after)
-		s.Add(at, &Snapshot{Pairs: []Pair{p}})
+		s.Add(at, &Snapshot{VMs: []VM{p}})
 	}
 	add(0)
 	if pts, ok := s.After("g", 0); !ok || len(pts) != 0 {
@@ -28,7 +28,7 @@ func TestSeries(t *testing.T) {
 	}
 	delay := *p.Traffic.Delay
 	delay.Add(2 * time.Millisecond)
-	p = Pair{
+	p = VM{
 		Status: &api.PairStatus{
 			Pair: "g", State: "protected", Role: "speaker", Checkpoints: api.Checkpoints{Count: 3},
 			Divergences: api.Divergences{ByReason: map[string]uint64{"payload": 8, "length": 1}},
@@ -60,7 +60,7 @@ func TestSeries(t *testing.T) {
 		t.Errorf("after a new beginning: %+v", pts)
 	}
 	// A clock that was stepped back makes no point.
-	s.Add(at.Add(-time.Hour), &Snapshot{Pairs: []Pair{p}})
+	s.Add(at.Add(-time.Hour), &Snapshot{VMs: []VM{p}})
 	if pts, _ := s.After("g", 2); len(pts) != 0 {
 		t.Errorf("%+v", pts)
 	}
@@ -70,7 +70,7 @@ func TestSeriesIsBounded(t *testing.T) {
 	s := NewSeries()
 	at := time.Unix(1000, 0)
 	for i := range 2*Kept + 10 {
-		s.Add(at.Add(time.Duration(i)*time.Second), &Snapshot{Pairs: []Pair{{Status: &api.PairStatus{Pair: "g"}, Traffic: proxy.Stats{Held: i}}}})
+		s.Add(at.Add(time.Duration(i)*time.Second), &Snapshot{VMs: []VM{{Status: &api.PairStatus{Pair: "g"}, Traffic: proxy.Stats{Held: i}}}})
 	}
 	pts, _ := s.After("g", 0)
 	if len(pts) != Kept {

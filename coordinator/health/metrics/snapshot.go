@@ -24,7 +24,7 @@ type Snapshot struct {
 	EventsLost    uint64               // events that could not be stored on disk
 	Supervision   Supervision
 	Parts         []api.SupervisedPart // with their reasons, for messages
-	Pairs         []Pair
+	VMs           []VM
 	Peers         []api.Peer // the other hosts of all VMs
 }
 
@@ -44,8 +44,8 @@ type Witness struct {
 	Problem string // the cause and its fix, in one sentence; "" while Ready
 }
 
-// Pair is one VM at one moment, with all that has been counted for it since colod started.
-type Pair struct {
+// VM is one VM at one moment, with all that has been counted for it since colod started.
+type VM struct {
 	Status  *api.PairStatus
 	Traffic proxy.Stats // of all network cards
 	Cards   []Card      // only for a VM with several cards

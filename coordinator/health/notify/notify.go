@@ -52,7 +52,7 @@ type Options struct {
 	// return nil.
 	Snapshot func() *metrics.Snapshot
 	// IsTrial reports whether a VM is a trial's, whose faults are made on purpose. It may be nil.
-	IsTrial func(pair string) bool
+	IsTrial func(vm string) bool
 	// Judge returns the VMs with their verdicts. It asks other hosts, so it is called only for a
 	// message. It may be nil.
 	Judge func() []api.PairStatus

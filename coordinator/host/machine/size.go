@@ -104,9 +104,9 @@ const LastKind = "colod-size-1"
 
 // ReadLast reads the size that the host with this state directory remembers for a VM. The error is
 // fs.ErrNotExist if it remembers none.
-func ReadLast(stateDir, pair string) (Last, error) {
+func ReadLast(stateDir, vm string) (Last, error) {
 	var l Last
-	if err := statefile.Read(filepath.Join(stateDir, "pairs", pair, LastFile), LastKind, &l); err != nil {
+	if err := statefile.Read(filepath.Join(stateDir, "pairs", vm, LastFile), LastKind, &l); err != nil {
 		return Last{}, err
 	}
 	return l, nil

@@ -23,7 +23,7 @@ import (
 
 // SizesOptions are what Sizes needs from the VM's driver.
 type SizesOptions struct {
-	Pair     *config.Pair
+	VMConfig *config.Pair
 	Host     string // this host's name
 	StateDir string // the host's state_dir
 	Log      zerolog.Logger
@@ -49,9 +49,9 @@ type Sizes struct {
 
 // OpenSizes reads the size that an earlier colod has stored.
 func OpenSizes(o SizesOptions) *Sizes {
-	s := &Sizes{SizesOptions: o, own: SizeOf(o.Pair), files: FilesOf(o.Pair)}
-	s.fingerprint = s.files.Fingerprint(o.Pair)
-	was, err := ReadLast(o.StateDir, o.Pair.Name)
+	s := &Sizes{SizesOptions: o, own: SizeOf(o.VMConfig), files: FilesOf(o.VMConfig)}
+	s.fingerprint = s.files.Fingerprint(o.VMConfig)
+	was, err := ReadLast(o.StateDir, o.VMConfig.Name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		o.Log.Warn().Err(err).Msg("the VM gets the configured memory and processors when it is started here")
 	}
@@ -120,7 +120,7 @@ func (s *Sizes) write() {
 	s.mu.Lock()
 	now := s.last
 	s.mu.Unlock()
-	if err := statefile.Write(filepath.Join(s.StateDir, "pairs", s.Pair.Name, LastFile), LastKind, now); err != nil {
+	if err := statefile.Write(filepath.Join(s.StateDir, "pairs", s.VMConfig.Name, LastFile), LastKind, now); err != nil {
 		s.Log.Error().Err(err).Msg("a restarted colod will not know how much memory and how many processors the VM had")
 	}
 }
@@ -157,9 +157,9 @@ func (s *Sizes) Forget() {
 // it, stands for the configured size.
 func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 	if p.Memory == 0 {
-		return s.Pair
+		return s.VMConfig
 	}
-	return WithSize(s.Pair, Size{Memory: p.Memory, SMP: p.SMP})
+	return WithSize(s.VMConfig, Size{Memory: p.Memory, SMP: p.SMP})
 }
 
 // Propose completes a request to the other host for a secondary. It adds the sizes of the running
@@ -167,9 +167,9 @@ func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 // with the configured sizes of the disks. p.GuestNow is that with their present sizes, and is set
 // only if the two differ.
 func (s *Sizes) Propose(p *pair.Prepare, now Size) {
-	running := s.Pair
+	running := s.VMConfig
 	if now != s.own {
-		running = WithSize(s.Pair, now)
+		running = WithSize(s.VMConfig, now)
 		p.Guest = s.files.Fingerprint(running)
 	}
 	p.Memory, p.SMP, p.Disks = now.Memory, now.SMP, s.Disks()

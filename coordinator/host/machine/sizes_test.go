@@ -9,7 +9,7 @@ import (
 )
 
 func sizesOf(t *testing.T, p *config.Pair) *Sizes {
-	return OpenSizes(SizesOptions{Pair: p, StateDir: t.TempDir(), Disks: func() []int64 {
+	return OpenSizes(SizesOptions{VMConfig: p, StateDir: t.TempDir(), Disks: func() []int64 {
 		l := Disks(p, "")
 		if !l.Replicates() {
 			return nil

@@ -189,4 +189,4 @@ type Relay interface {
 var _ Relay = (*relay.Relay)(nil)
 
 // VMDir returns the run directory of a VM's QEMU, which holds its sockets and its registry.
-func VMDir(runDir, pair string) string { return filepath.Join(runDir, "vm", pair) }
+func VMDir(runDir, vm string) string { return filepath.Join(runDir, "vm", vm) }

@@ -30,7 +30,7 @@ type Site struct {
 
 	HostNames   []string // the VM's hosts; a and b if it is empty. The others are spares
 	WitnessYAML string   // the witness in the configuration; a file if it is empty
-	PairYAML    string   // further lines of the VM's configuration; {dir} is the host's directory
+	EntryYAML   string   // further lines of the VM's configuration; {dir} is the host's directory
 	VMYAML      string   // further keys below vm, each after a comma
 	NetworkYAML string   // the VM's network, if it is not one card
 }
@@ -106,14 +106,14 @@ func (s *Site) Config(host string) *config.Config {
 	for _, n := range list {
 		hosts = append(hosts, fmt.Sprintf("{name: %s, address: %q}", n, s.Addr[n]))
 	}
-	pairs := fmt.Sprintf(`
+	vms := fmt.Sprintf(`
   - name: g
     nodes: [%s]
     %s
     vm: {memory: 64M, grace: 1s%s}
-%s`, strings.Join(hosts, ", "), cmp.Or(s.NetworkYAML, `network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}`), s.VMYAML, strings.ReplaceAll(s.PairYAML, "{dir}", dir))
+%s`, strings.Join(hosts, ", "), cmp.Or(s.NetworkYAML, `network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}`), s.VMYAML, strings.ReplaceAll(s.EntryYAML, "{dir}", dir))
 	if !slices.Contains(list, host) {
-		pairs = " []\nspare: {bridge: br0}\n"
+		vms = " []\nspare: {bridge: br0}\n"
 	}
 	text := fmt.Sprintf(`
 node: %s
@@ -123,7 +123,7 @@ state_dir: %s/state
 run_dir: %s/run
 heartbeat: {interval: 20ms, timeout: 1s}
 arbiter: %s
-pairs:%s`, host, s.Addr[host], dir, dir, arb, pairs)
+pairs:%s`, host, s.Addr[host], dir, dir, arb, vms)
 	cfg, err := config.Parse(filepath.Join(dir, "colod.yaml"), []byte(text))
 	must.OK(s.T, err)
 	must.OK(s.T, os.WriteFile(cfg.File, []byte(text), 0o600))

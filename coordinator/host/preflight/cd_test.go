@@ -93,15 +93,15 @@ func TestOddCDs(t *testing.T) {
 	for _, content := range []string{"<html>", "QFI\xfb"} {
 		path := filepath.Join(h.StateDir, "odd.iso")
 		must.OK(t, os.WriteFile(path, []byte(content), 0o600))
-		with := makePair(t, "cdroms", path)
-		if err := FindFault(h.Check(t.Context(), makePair(t), with)); err == nil || !strings.HasPrefix(err.Error(), "cdroms[0]: ") {
+		with := makeVM(t, "cdroms", path)
+		if err := FindFault(h.Check(t.Context(), makeVM(t), with)); err == nil || !strings.HasPrefix(err.Error(), "cdroms[0]: ") {
 			t.Errorf("%q is added: %v", content, err)
 		}
 		for name, problems := range map[string][]Problem{
 			"restarts":         h.CheckMachine(t.Context(), with),
-			"is changed":       h.Check(t.Context(), with, makePair(t, "cdroms", path, "vm.smp", "2")),
+			"is changed":       h.Check(t.Context(), with, makeVM(t, "cdroms", path, "vm.smp", "2")),
 			"gets to a host":   h.Check(t.Context(), nil, with),
-			"loses the odd CD": h.Check(t.Context(), with, makePair(t)),
+			"loses the odd CD": h.Check(t.Context(), with, makeVM(t)),
 		} {
 			if err := FindFault(problems); err != nil {
 				t.Errorf("the VM with %q %s: %v", content, name, err)

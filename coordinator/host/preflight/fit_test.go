@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// makePair returns an entry with these keys and values.
-func makePair(t *testing.T, words ...string) *config.Pair {
+// makeVM returns an entry with these keys and values.
+func makeVM(t *testing.T, words ...string) *config.Pair {
 	t.Helper()
 	p, err := config.CheckPair("g", []byte(`{name: g, nodes: [{name: a, address: "192.0.2.1:1"}, {name: b, address: "192.0.2.2:1"}],
   network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}, vm: {memory: 64M}}`))
@@ -55,7 +55,7 @@ func TestMachinesThatStart(t *testing.T) {
 		{"vm.disk_bus", "ide", "disks[0].path", disk, "disks[0].size", "1M", "vm.args", "[-device, virtio-rng-pci, -rtc, base=localtime]"},
 		{"vm.disk_bus", "scsi", "disks[0].path", disk, "disks[0].size", "1M", "vm.args", "[-device, 'scsi-cd,bus=disks.0,scsi-id=9']"},
 	} {
-		if all := h.Check(t.Context(), makePair(t), makePair(t, words...)); len(all) > 0 {
+		if all := h.Check(t.Context(), makeVM(t), makeVM(t, words...)); len(all) > 0 {
 			t.Errorf("%v: %v", words, all)
 		}
 	}
@@ -70,7 +70,7 @@ func TestMachinesThatStart(t *testing.T) {
 // accepted.
 func TestMachinesThatDoNot(t *testing.T) {
 	need.QEMU(t)
-	h, was := Host{StateDir: t.TempDir()}, makePair(t)
+	h, was := Host{StateDir: t.TempDir()}, makeVM(t)
 	text := filepath.Join(h.StateDir, "text")
 	must.OK(t, os.WriteFile(text, []byte("no kernel"), 0o600))
 	for _, c := range []struct{ key, value, blamed, advice, advisedKey string }{
@@ -93,11 +93,11 @@ func TestMachinesThatDoNot(t *testing.T) {
 		{"network.bridge", "lo", "network.bridge", "", ""},
 		{"network.bridge", "none0", "network.bridge", "", ""},
 	} {
-		err := FindFault(h.Check(t.Context(), was, makePair(t, c.key, c.value)))
+		err := FindFault(h.Check(t.Context(), was, makeVM(t, c.key, c.value)))
 		if err == nil || !strings.HasPrefix(err.Error(), c.blamed+": ") {
 			t.Errorf("%s=%s: %v", c.key, c.value, err)
 		} else if c.advice != "" {
-			must.OK(t, FindFault(h.Check(t.Context(), was, makePair(t, c.advisedKey, follow(t, err, c.advice)))))
+			must.OK(t, FindFault(h.Check(t.Context(), was, makeVM(t, c.advisedKey, follow(t, err, c.advice)))))
 		}
 	}
 }
@@ -106,12 +106,12 @@ func TestMachinesThatDoNot(t *testing.T) {
 func TestOldFaultsBlockNoCorrection(t *testing.T) {
 	need.QEMU(t)
 	h := Host{StateDir: t.TempDir()}
-	all := h.Check(t.Context(), makePair(t, "vm.cpu", "x", "vm.machine", "y"), makePair(t, "vm.cpu", "x"))
+	all := h.Check(t.Context(), makeVM(t, "vm.cpu", "x", "vm.machine", "y"), makeVM(t, "vm.cpu", "x"))
 	if len(all) != 1 || FindFault(all) != nil {
 		t.Errorf("one of two corrections: %v", all)
 	}
 	gone := filepath.Join(h.StateDir, "gone.iso")
-	follow(t, FindFault(h.Check(t.Context(), makePair(t, "cdroms", gone), makePair(t, "cdroms", gone, "vm.cpu", "x"))), `^(vm.cpu): `)
+	follow(t, FindFault(h.Check(t.Context(), makeVM(t, "cdroms", gone), makeVM(t, "cdroms", gone, "vm.cpu", "x"))), `^(vm.cpu): `)
 }
 
 // TestTrialSparesTheRunningVM: a second QEMU would replace its socket, and empty its log.
@@ -123,7 +123,7 @@ func TestTrialSparesTheRunningVM(t *testing.T) {
 	must.OK(t, err)
 	defer listener.Close()
 	must.OK(t, os.WriteFile(log, []byte("kept"), 0o600))
-	p := makePair(t)
+	p := makeVM(t)
 	p.VM.Args = []string{
 		"-device", "virtserialport,chardev=c,id=port", "-device", "virtio-serial-pci", "-chardev", "socket,id=c,server=on,wait=off,path=" + socket,
 		"-serial", "file:" + log, "-blockdev", `{"driver":"file","node-name":"f","filename":"` + log + `"}`, "-device", "virtio-blk-pci,drive=f",
@@ -157,7 +157,7 @@ func FuzzOmitHostResources(f *testing.F) {
 func TestMemoryIsThatOfASecondary(t *testing.T) {
 	h := Host{Available: placement.SecondaryMemory(256 << 20)}
 	check := func(was, next string) error {
-		return FindFault(h.checkMemory(makePair(t, "vm.memory", was), makePair(t, "vm.memory", next)))
+		return FindFault(h.checkMemory(makeVM(t, "vm.memory", was), makeVM(t, "vm.memory", next)))
 	}
 	must.OK(t, check("64M", "256M"))
 	must.OK(t, check("64M", follow(t, check("64M", "257M"), `choose (\w+) or less`)))
@@ -183,7 +183,7 @@ func TestSizes(t *testing.T) {
 		path := filepath.Join(dir, format)
 		must.OK(t, exec.Command("qemu-img", "create", "-q", "-f", format, path, "4M").Run())
 		sized := func(size string) *config.Pair {
-			return makePair(t, "disks[0].path", path, "disks[0].format", format, "disks[0].size", size)
+			return makeVM(t, "disks[0].path", path, "disks[0].format", format, "disks[0].size", size)
 		}
 		check := func(h Host, was, next string) error { return FindFault(h.checkDisks(sized(was), sized(next))) }
 		must.OK(t, check(Host{}, "4M", "8M"))
@@ -199,19 +199,19 @@ func TestSizes(t *testing.T) {
 			t.Errorf("a host that follows a thin enlargement: %v", problems)
 		}
 	}
-	small := makePair(t, "disks[0].path", filepath.Join(dir, "raw"), "disks[0].format", "raw", "disks[0].size", "2M")
+	small := makeVM(t, "disks[0].path", filepath.Join(dir, "raw"), "disks[0].format", "raw", "disks[0].size", "2M")
 	for hasRun, want := range map[bool]config.Size{false: 2 << 20, true: 4 << 20} {
 		if kept, _ := KeepSizes(small, hasRun); kept.Disks[0].Size != want {
 			t.Errorf("an image that is too large; the VM has run here: %t; its size is %s", hasRun, kept.Disks[0].Size)
 		}
 	}
 	added := func(size string) *config.Pair {
-		return makePair(t, "disks[0].path", filepath.Join(dir, "images", "new.qcow2"), "disks[0].size", size)
+		return makeVM(t, "disks[0].path", filepath.Join(dir, "images", "new.qcow2"), "disks[0].size", size)
 	}
-	if all := (Host{}).checkDisks(makePair(t), added("500G")); len(all) != 1 || !all[0].Warning {
+	if all := (Host{}).checkDisks(makeVM(t), added("500G")); len(all) != 1 || !all[0].Warning {
 		t.Errorf("a thin new disk: %v", all)
 	}
-	follow(t, FindFault(Host{}.checkDisks(makePair(t), added("40T"))), `(cannot hold)`)
+	follow(t, FindFault(Host{}.checkDisks(makeVM(t), added("40T"))), `(cannot hold)`)
 }
 
 // TestCopyNeedsRoomForTheData, not for the size of the disks.
@@ -219,7 +219,7 @@ func TestCopyNeedsRoomForTheData(t *testing.T) {
 	need.Root(t)
 	here, there := t.TempDir(), mountSmall(t)
 	on := func(dir string) *config.Pair {
-		return makePair(t, "disks[0].path", dir+"/0", "disks[0].format", "raw", "disks[0].size", "1G", "disks[1].path", dir+"/1", "disks[1].format", "raw", "disks[1].size", "1G")
+		return makeVM(t, "disks[0].path", dir+"/0", "disks[0].format", "raw", "disks[0].size", "1G", "disks[1].path", dir+"/1", "disks[1].format", "raw", "disks[1].size", "1G")
 	}
 	// each of the two disks has that much
 	for data, fits := range map[int]bool{4 << 20: true, 10 << 20: false} {
@@ -242,7 +242,7 @@ func TestCopyNeedsRoomForTheData(t *testing.T) {
 	for _, d := range on(there).Disks { // what is written does not count twice
 		must.OK(t, os.WriteFile(d.Path, slices.Repeat([]byte{1}, 4<<20), 0o600))
 	}
-	must.OK(t, room.Reserve(3, makePair(t, "disks[0].path", there+"/2", "disks[0].size", "1G"), []int64{2 << 20}))
+	must.OK(t, room.Reserve(3, makeVM(t, "disks[0].path", there+"/2", "disks[0].size", "1G"), []int64{2 << 20}))
 	room.Release(1)
 	must.OK(t, reserve(2, 5<<20))
 }

@@ -24,7 +24,7 @@ func TestTrialGetsNothingOfTheRunningVM(t *testing.T) {
 	dir := t.TempDir()
 	script, owned := filepath.Join(dir, "qemu"), filepath.Join(dir, "of-the-vm")
 	must.OK(t, os.WriteFile(script, []byte(tellingQEMU), 0o700))
-	p := makePair(t, "vm.qemu", script, "disks[0].path", owned+".qcow2", "disks[0].size", "1M")
+	p := makeVM(t, "vm.qemu", script, "disks[0].path", owned+".qcow2", "disks[0].size", "1M")
 	p.VM.Args = []string{"-serial", "file:" + owned + ".log", "-device", "virtio-rng-pci"}
 	if said := fmt.Sprint(Host{StateDir: dir}.CheckMachine(t.Context(), p)); !strings.Contains(said, "got -S virtio-rng-pci.") {
 		t.Error(said)

@@ -25,26 +25,26 @@ type WorkingMachine struct {
 
 const workingKind = "colod-working-1"
 
-func locateWorking(stateDir, pair string) string {
-	return filepath.Join(stateDir, "pairs", pair, "working")
+func locateWorking(stateDir, vm string) string {
+	return filepath.Join(stateDir, "pairs", vm, "working")
 }
 
 // ReadWorking returns a VM's last working machine. Its Values are nil if none is known.
-func ReadWorking(stateDir, pair string) (m WorkingMachine) {
-	if statefile.Read(locateWorking(stateDir, pair), workingKind, &m) != nil {
+func ReadWorking(stateDir, vm string) (m WorkingMachine) {
+	if statefile.Read(locateWorking(stateDir, vm), workingKind, &m) != nil {
 		return WorkingMachine{}
 	}
 	return m
 }
 
 // WriteWorking replaces a VM's last working machine.
-func WriteWorking(stateDir, pair string, m WorkingMachine) error {
-	return statefile.Write(locateWorking(stateDir, pair), workingKind, m)
+func WriteWorking(stateDir, vm string, m WorkingMachine) error {
+	return statefile.Write(locateWorking(stateDir, vm), workingKind, m)
 }
 
 // ForgetWorking removes the working machine of a VM that was deleted.
-func ForgetWorking(stateDir, pair string) error {
-	return statefile.Remove(locateWorking(stateDir, pair))
+func ForgetWorking(stateDir, vm string) error {
+	return statefile.Remove(locateWorking(stateDir, vm))
 }
 
 // NoteWorking records that QEMU has started with the configuration p.

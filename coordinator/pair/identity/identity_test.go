@@ -15,7 +15,7 @@ type site struct {
 
 func (s *site) start(name, installation string, saved History) *Tracker {
 	s.runs++
-	t := New(Options{Pair: "g", Self: Machine{name, installation}, Run: s.runs, HasDisks: true, Saved: saved})
+	t := New(Options{VM: "g", Self: Machine{name, installation}, Run: s.runs, HasDisks: true, Saved: saved})
 	t.Observe(s.record)
 	return t
 }

@@ -8,7 +8,7 @@ import (
 // Record has the fields of the ownership record of package witness, so that one converts to the
 // other. It has the VM's name, and the hosts of its primary and its secondary.
 type Record struct {
-	Pair               string
+	VM                 string
 	Generation         uint64
 	Primary, Secondary string
 	Ended              bool

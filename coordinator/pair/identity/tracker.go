@@ -12,7 +12,7 @@ import (
 
 // Options describe one run of colod for one VM.
 type Options struct {
-	Pair string // the VM's name
+	VM string // the VM's name
 	// Self is this machine. Without an installation the tracker writes no marks, sends no reports,
 	// and objects to nothing. Tests use that to check the rules that need no identities.
 	Self     Machine

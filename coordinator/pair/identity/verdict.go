@@ -36,7 +36,7 @@ func (t *Tracker) ObjectToStart() string {
 		return "the other host has given way, but the disks here may lack what the VM has saved there"
 	case m == nil || m.Run == 0:
 	case t.isAnotherVM(m) && (t.HasDisks || !r.Ended):
-		return "the ownership record is that of another VM named " + t.Pair + ": check that no other site uses this witness with the same prefix"
+		return "the ownership record is that of another VM named " + t.VM + ": check that no other site uses this witness with the same prefix"
 	case !t.HasDisks:
 	case r.Primary == t.Self.Name && t.history.Head() == "" && !t.fitsAsPrimary():
 		return "the VM ran last on a host of this name, but colod has no history of the disks here. If only files in state_dir were lost, a start here with --force loses nothing"
@@ -55,9 +55,9 @@ func (t *Tracker) ObjectToStart() string {
 		switch why := Judge(t.own(), t.side(host), r.Ended).Behind; {
 		case why == "":
 		case Judge(t.side(host), t.own(), false).Ahead:
-			return fmt.Sprintf("%s. To start the VM from them: colod disk choose %s %s", why, t.Pair, host)
+			return fmt.Sprintf("%s. To start the VM from them: colod disk choose %s %s", why, t.VM, host)
 		case !r.Ended:
-			return fmt.Sprintf("%s. If host %s does not start the VM, run colod start %s --force there", why, host, t.Pair)
+			return fmt.Sprintf("%s. If host %s does not start the VM, run colod start %s --force there", why, host, t.VM)
 		default:
 			return why
 		}
@@ -241,7 +241,7 @@ func (t *Tracker) ExplainParted() string {
 func (t *Tracker) explainParted(others []string) string {
 	hosts := slices.Sorted(slices.Values(append(others, t.Self.Name)))
 	return fmt.Sprintf("the disks of hosts %s have parted: each may hold writes that exist nowhere else, so colod keeps them all. "+
-		"To continue with those of one host: colod disk choose %s HOST", strings.Join(hosts, " and "), t.Pair)
+		"To continue with those of one host: colod disk choose %s HOST", strings.Join(hosts, " and "), t.VM)
 }
 
 // NeedsChoice reports whether the disks here are parted from those of another host, or are newer

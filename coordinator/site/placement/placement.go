@@ -19,7 +19,7 @@ import (
 
 // Needs are what a VM requires of the host of its secondary. Hosts send them to each other.
 type Needs struct {
-	Pair        string   `json:"Pair"`
+	VM          string   `json:"Pair"`
 	Memory      uint64   `json:"Memory"`      // of the VM, bytes
 	SMP         int      `json:"SMP"`         // virtual CPUs
 	Machine     string   `json:"Machine"`     // QEMU machine type
@@ -232,7 +232,7 @@ const near = 8
 
 // draw selects two hosts by lot.
 func draw(n Needs, from []*Facts) [2]*Facts {
-	base := hash(offset64, n.Pair+"/"+strconv.Itoa(len(n.Last))+"/")
+	base := hash(offset64, n.VM+"/"+strconv.Itoa(len(n.Last))+"/")
 	var two [2]*Facts
 	var lots [2]uint64
 	for _, f := range from {

@@ -11,7 +11,7 @@ const gib = 1 << 30
 
 func needs() Needs {
 	return Needs{
-		Pair: "g", Memory: gib, SMP: 2, Machine: "pc-i440fx-7.2", CPU: "qemu64,+ssse3", Accel: "kvm", QEMU: "7.2.22",
+		VM: "g", Memory: gib, SMP: 2, Machine: "pc-i440fx-7.2", CPU: "qemu64,+ssse3", Accel: "kvm", QEMU: "7.2.22",
 		CPUFeatures: []string{"ssse3"}, Domain: "rack1", Listed: []string{"a", "b"},
 	}
 }
@@ -138,7 +138,7 @@ func TestChooseAny(t *testing.T) {
 // host. With the better of two, the host with the fewest VMs is drawn twice as often as the
 // average.
 func TestChooseMany(t *testing.T) {
-	const hosts, pairs = 100, 4000
+	const hosts, vms = 100, 4000
 	var all []Facts
 	for i := range hosts {
 		f := fits(fmt.Sprintf("n%02d", i))
@@ -147,9 +147,9 @@ func TestChooseMany(t *testing.T) {
 	}
 	all[50].Running = 0 // one that has just been added
 	got := map[string]int{}
-	for i := range pairs {
+	for i := range vms {
 		n := needs()
-		n.Pair, n.Listed = fmt.Sprint("pair", i), []string{"lost1", "lost2"}
+		n.VM, n.Listed = fmt.Sprint("pair", i), []string{"lost1", "lost2"}
 		host, why, _ := Choose(n, all)
 		if !strings.Contains(why, "drawn out of 100 equals") {
 			t.Fatal(why)
@@ -160,12 +160,12 @@ func TestChooseMany(t *testing.T) {
 			t.Fatalf("%s chosen again for pair%d although it refused", host, i)
 		}
 	}
-	most, mean := 0, pairs/hosts
+	most, mean := 0, vms/hosts
 	for _, n := range got {
 		most = max(most, n)
 	}
 	if most > 3*mean || got["n50"] < mean {
-		t.Errorf("of %d pairs %d chose one node, %d the empty one; on the average it is %d", pairs, most, got["n50"], mean)
+		t.Errorf("of %d pairs %d chose one node, %d the empty one; on the average it is %d", vms, most, got["n50"], mean)
 	}
 	if len(got) < hosts*3/4 {
 		t.Errorf("only %d of %d nodes were chosen", len(got), hosts)

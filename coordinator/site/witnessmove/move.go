@@ -79,14 +79,14 @@ func Accept(ctx context.Context, site Site, self string, c *etcd.Candidate, forc
 	case len(answer.Moved) == 0: // no host uses another witness
 	case c.IsHeir(): // an earlier run has filled the witness without these hosts
 		err = s.moveAll(ctx, site, answer.Moved, Move{To: c.ID, Force: force})
-	case len(c.Pairs) > 0:
+	case len(c.VMs) > 0:
 		err = fmt.Errorf("%s used another witness, and this one is not empty: it has records of %s. Set up an empty one, or %s",
-			join(answer.Moved), join(c.Pairs), manualWay)
+			join(answer.Moved), join(c.VMs), manualWay)
 	default:
 		answer.Moved = s.listHosts()
 		err = s.fill(ctx, site, c, force)
 	}
-	answer.Identity, answer.Pairs = c.ID, append([]string{}, c.Pairs...)
+	answer.Identity, answer.Pairs = c.ID, append([]string{}, c.VMs...)
 	answer.Missing = slices.AppendSeq([]string{}, maps.Keys(s.missing))
 	slices.Sort(answer.Missing)
 	return answer, err
@@ -203,26 +203,26 @@ func (s *survey) mergeRecords(force bool) ([]witness.Record, error) {
 	for _, name := range s.listHosts() {
 		report := s.reports[name]
 		for _, r := range report.Records {
-			known := newest[r.Pair]
+			known := newest[r.VM]
 			// Of two records with one generation, that of a host which runs the VM unprotected
 			// wins.
-			if r.Generation > known.Generation || r.Generation == known.Generation && slices.Contains(report.Alone, r.Pair) {
-				newest[r.Pair] = r
+			if r.Generation > known.Generation || r.Generation == known.Generation && slices.Contains(report.Alone, r.VM) {
+				newest[r.VM] = r
 			}
 		}
 	}
 	for _, name := range s.listHosts() {
 		report := s.reports[name]
 		for _, r := range report.Records {
-			chosen := newest[r.Pair]
+			chosen := newest[r.VM]
 			// Two hosts know different records under one generation.
 			differs := r.Generation == chosen.Generation && r.String() != chosen.String()
 			// This host runs the VM unprotected by an older record. The chosen record would end
 			// that copy, because it says that the VM is shut down, or does not name this host.
-			wouldEnd := r.Generation < chosen.Generation && slices.Contains(report.Alone, r.Pair) && (chosen.Ended || chosen.Primary != name && chosen.Secondary != name)
+			wouldEnd := r.Generation < chosen.Generation && slices.Contains(report.Alone, r.VM) && (chosen.Ended || chosen.Primary != name && chosen.Secondary != name)
 			if (differs || wouldEnd) && !force {
 				return nil, fmt.Errorf("the hosts disagree about %s: host %s knows %q, and another host %q. Compare colod status on them. "+
-					"To use the second record, and end a VM that it does not name: colod witness accept --force", r.Pair, name, r, chosen)
+					"To use the second record, and end a VM that it does not name: colod witness accept --force", r.VM, name, r, chosen)
 			}
 		}
 	}
@@ -247,15 +247,15 @@ func CheckMove(r Report, c *etcd.Candidate, move Move) error {
 	for _, record := range r.Records {
 		// The witness was filled without this host. That matters only for a VM of which the witness
 		// has a record, and inherited an older one than this host knows.
-		if record.Generation <= c.Inherited[record.Pair] || !slices.Contains(c.Pairs, record.Pair) {
+		if record.Generation <= c.Inherited[record.VM] || !slices.Contains(c.VMs, record.VM) {
 			continue
 		}
 		newer := fmt.Sprintf("it knows a newer state of %s (%s) than the hosts that accepted the witness without it. "+
-			"If its disks hold data that the VM lacks now, they are kept until you run colod disk choose. To join", record.Pair, record)
+			"If its disks hold data that the VM lacks now, they are kept until you run colod disk choose. To join", record.VM, record)
 		// A VM's pair machine gives up only a record from before its start. It would write any
 		// other record over that of the new witness, even after its VM was shut down, and so end
 		// the VM on the other hosts.
-		if slices.Contains(r.Learned, record.Pair) {
+		if slices.Contains(r.Learned, record.VM) {
 			return errors.New(newer + ", run on that host: systemctl restart colod, then colod witness accept --force")
 		}
 		if !move.Force {

@@ -29,7 +29,7 @@ func (s fakeSite) Ask(_ context.Context, host string, move *Move) (Report, error
 // TestRefusals: these are found before any host has given up its witness.
 func TestRefusals(t *testing.T) {
 	report := func(id string, generation uint64, primary string, alone ...string) Report {
-		return Report{Witness: id, Peers: []string{"b"}, Alone: alone, Records: []witness.Record{{Pair: "g", Generation: generation, Primary: primary}}}
+		return Report{Witness: id, Peers: []string{"b"}, Alone: alone, Records: []witness.Record{{VM: "g", Generation: generation, Primary: primary}}}
 	}
 	for want, c := range map[string]struct {
 		fakeSite

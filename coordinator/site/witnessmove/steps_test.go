@@ -10,7 +10,7 @@ import (
 )
 
 func reportGeneration(id string, generation uint64) Report {
-	return Report{Witness: id, Records: []witness.Record{{Pair: "g", Generation: generation, Primary: "b"}}}
+	return Report{Witness: id, Records: []witness.Record{{VM: "g", Generation: generation, Primary: "b"}}}
 }
 
 // lateSite has a host b that wins a swap at the old witness between the first question and its
@@ -51,7 +51,7 @@ func TestMoveOnlyToASuccessor(t *testing.T) {
 		"a newer record, forced":  {reportGeneration(first, 4), Move{To: second, Force: true}, true},
 		"a newer one of this run": {learned, Move{To: second, Force: true}, false},
 	} {
-		heir := &etcd.Candidate{ID: c.move.To, Reserved: c.move.To, Pairs: []string{"g"}, Inherited: map[string]uint64{"g": 3}}
+		heir := &etcd.Candidate{ID: c.move.To, Reserved: c.move.To, VMs: []string{"g"}, Inherited: map[string]uint64{"g": 3}}
 		if err := CheckMove(c.host, heir, c.move); (err == nil) != c.moves {
 			t.Errorf("%s: %v", name, err)
 		}

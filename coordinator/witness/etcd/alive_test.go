@@ -36,11 +36,11 @@ func TestRegistryDoesNotGrow(t *testing.T) {
 		if err != nil || len(hosts) != 1 {
 			t.Fatalf("%+v, %v", hosts, err)
 		}
-		pairs, err := by.Pairs(ctx)
-		if err != nil || len(pairs) != 1 || len(pairs[0].Views) != 1 {
-			t.Fatalf("%+v, %v", pairs, err)
+		vms, err := by.VMs(ctx)
+		if err != nil || len(vms) != 1 || len(vms[0].Views) != 1 {
+			t.Fatalf("%+v, %v", vms, err)
 		}
-		return hosts[0].Updated, pairs[0].Views[0].Updated
+		return hosts[0].Updated, vms[0].Views[0].Updated
 	}
 	round(start, 0)
 	before := revision(t, a)

@@ -94,13 +94,13 @@ func (e *CorruptError) Error() string {
 // WentBackError says that etcd holds an older record than was seen before, as after a backup of
 // etcd was restored. The primary in the older record may not be the real primary.
 type WentBackError struct {
-	Pair      string
+	VM        string
 	Seen, Now witness.Record
 }
 
 func (e *WentBackError) Error() string {
 	return fmt.Sprintf("the ownership record of VM %s went back from %q to %q, as after the restore of an older backup of etcd; "+
-		"no host can take over until the record is written again: colod failover %[1]s --force on the host that runs the VM", e.Pair, e.Seen, e.Now)
+		"no host can take over until the record is written again: colod failover %[1]s --force on the host that runs the VM", e.VM, e.Seen, e.Now)
 }
 
 // OtherClusterError says that an endpoint belongs to another cluster than the one that was asked

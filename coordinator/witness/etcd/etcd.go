@@ -250,7 +250,7 @@ func (a *Witness) bounded(ctx context.Context) (context.Context, context.CancelF
 
 func (a *Witness) identityKey() string { return a.cfg.Prefix + "/identity" }
 
-func (a *Witness) recordKey(pair string) string { return a.cfg.Prefix + "/pairs/" + pair + "/record" }
+func (a *Witness) recordKey(vm string) string { return a.cfg.Prefix + "/pairs/" + vm + "/record" }
 
 var nameForm = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,47}$`)
 

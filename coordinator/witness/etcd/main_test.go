@@ -109,8 +109,8 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 const longEnough = 30 * time.Second
 
-func record(pair string, generation uint64, primary, secondary string) witness.Record {
-	return witness.Record{Pair: pair, Generation: generation, Primary: primary, Secondary: secondary, Reason: fmt.Sprintf("generation %d", generation)}
+func record(vm string, generation uint64, primary, secondary string) witness.Record {
+	return witness.Record{VM: vm, Generation: generation, Primary: primary, Secondary: secondary, Reason: fmt.Sprintf("generation %d", generation)}
 }
 
 // won makes a swap that has to be won.
@@ -126,7 +126,7 @@ func won(t *testing.T, a *Witness, prev, next witness.Record) witness.Record {
 
 func holds(t *testing.T, a *Witness, want witness.Record) {
 	t.Helper()
-	got, err := a.Get(within(t, longEnough), want.Pair)
+	got, err := a.Get(within(t, longEnough), want.VM)
 	must.OK(t, err)
 	if got != want {
 		t.Fatalf("record is %v, want %v", got, want)

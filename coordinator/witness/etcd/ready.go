@@ -18,19 +18,19 @@ import (
 // Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as
 // any other write: a majority puts it into its logs, and rights, alarms and quota are checked. Then
 // nothing is changed, so the database does not grow.
-func (a *Witness) Ready(ctx context.Context, pairs ...string) error {
+func (a *Witness) Ready(ctx context.Context, vms ...string) error {
 	ctx, cancel := a.bounded(ctx)
 	defer cancel()
-	if len(pairs) == 0 {
+	if len(vms) == 0 {
 		return a.notReady(a.tryWrite(ctx, map[string]string{a.cfg.Prefix + "/probe": ""}))
 	}
-	for some := range slices.Chunk(pairs, maxOps) {
+	for some := range slices.Chunk(vms, maxOps) {
 		keys := map[string]string{}
-		for _, pair := range some {
-			if err := checkName("pair", pair); err != nil {
+		for _, vm := range some {
+			if err := checkName("pair", vm); err != nil {
 				return err
 			}
-			keys[a.recordKey(pair)] = pair
+			keys[a.recordKey(vm)] = vm
 		}
 		if err := a.tryWrite(ctx, keys); err != nil {
 			return a.notReady(err)
@@ -42,7 +42,7 @@ func (a *Witness) Ready(ctx context.Context, pairs ...string) error {
 // tryWrite goes through all steps of a write to the keys, but changes nothing. The map leads from
 // each key to its VM, or to "". tryWrite also checks that the VMs' records are valid, and not older
 // than those seen before.
-func (a *Witness) tryWrite(ctx context.Context, pairs map[string]string) error {
+func (a *Witness) tryWrite(ctx context.Context, vms map[string]string) error {
 	// pin returns the identity of this host's cluster, and chooses that cluster at the first
 	// contact.
 	identity, err := a.pin(ctx)
@@ -52,10 +52,10 @@ func (a *Witness) tryWrite(ctx context.Context, pairs map[string]string) error {
 	never := clientv3.Compare(clientv3.ModRevision(a.identityKey()), "=", -1)
 	puts, gets := []clientv3.Op{}, []clientv3.Op{clientv3.OpGet(a.identityKey())}
 	before := map[string]witness.Record{}
-	for key, pair := range pairs {
+	for key, vm := range vms {
 		puts, gets = append(puts, clientv3.OpPut(key, "")), append(gets, clientv3.OpGet(key))
-		known, _ := a.newest(pair)
-		before[pair] = known.record
+		known, _ := a.newest(vm)
+		before[vm] = known.record
 	}
 	inEtcd, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (map[string]state, error) {
 		res, err := e.kv.Txn(ctx).If(never).Then(puts...).Else(gets...).Commit()
@@ -71,11 +71,11 @@ func (a *Witness) tryWrite(ctx context.Context, pairs map[string]string) error {
 		inEtcd := map[string]state{}
 		for _, r := range res.Responses[1:] {
 			kv := only(r.GetResponseRange())
-			if kv == nil || pairs[string(kv.Key)] == "" {
+			if kv == nil || vms[string(kv.Key)] == "" {
 				continue
 			}
-			pair := pairs[string(kv.Key)]
-			if inEtcd[pair], err = stateOf(kv, string(kv.Key), pair); err != nil {
+			vm := vms[string(kv.Key)]
+			if inEtcd[vm], err = stateOf(kv, string(kv.Key), vm); err != nil {
 				return nil, err
 			}
 		}
@@ -84,9 +84,9 @@ func (a *Witness) tryWrite(ctx context.Context, pairs map[string]string) error {
 	if err != nil {
 		return err
 	}
-	for pair, known := range before {
-		if s := inEtcd[pair]; pair != "" && s.record.Generation < known.Generation {
-			err = errors.Join(err, &WentBackError{Pair: pair, Seen: known, Now: s.record})
+	for vm, known := range before {
+		if s := inEtcd[vm]; vm != "" && s.record.Generation < known.Generation {
+			err = errors.Join(err, &WentBackError{VM: vm, Seen: known, Now: s.record})
 		}
 	}
 	return err

@@ -40,8 +40,8 @@ func becomes(t *testing.T, what string, ask func(context.Context) error, want st
 	t.Errorf("%s: %v, want %q", what, err, want)
 }
 
-func ready(a *Witness, pairs ...string) func(context.Context) error {
-	return func(ctx context.Context) error { return a.Ready(ctx, pairs...) }
+func ready(a *Witness, vms ...string) func(context.Context) error {
+	return func(ctx context.Context) error { return a.Ready(ctx, vms...) }
 }
 
 // revision is how often the database was changed.
@@ -60,8 +60,8 @@ func TestReadyChangesNothing(t *testing.T) {
 	r := won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	before := revision(t, a)
 	for range 10 {
-		for _, pairs := range [][]string{{"p", "without-record"}, {}} {
-			must.OK(t, a.Ready(within(t, longEnough), pairs...))
+		for _, vms := range [][]string{{"p", "without-record"}, {}} {
+			must.OK(t, a.Ready(within(t, longEnough), vms...))
 		}
 	}
 	if after := revision(t, a); after != before {

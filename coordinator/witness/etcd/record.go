@@ -39,7 +39,7 @@ func encodeRecord(r witness.Record, writer string) ([]byte, error) {
 }
 
 // decodeRecord is the reverse of encodeRecord. why is "" if data is a valid record of the VM.
-func decodeRecord(data []byte, pair string) (s stored, why string) {
+func decodeRecord(data []byte, vm string) (s stored, why string) {
 	if len(data) > maxRecord {
 		return s, fmt.Sprintf("it is larger than %d bytes", maxRecord)
 	}
@@ -50,7 +50,7 @@ func decodeRecord(data []byte, pair string) (s stored, why string) {
 	if raw.Format != witness.RecordFormat {
 		return s, fmt.Sprintf("its format is %q, not %q: not a record, or of a newer colod", raw.Format, witness.RecordFormat)
 	}
-	r, err := witness.DecodeRecord(raw.Record, pair)
+	r, err := witness.DecodeRecord(raw.Record, vm)
 	if err != nil {
 		return s, err.Error()
 	}
@@ -63,7 +63,7 @@ func decodeRecord(data []byte, pair string) (s stored, why string) {
 
 // checkSwap refuses a swap that no correct caller asks for.
 func checkSwap(prev, next witness.Record) error {
-	if err := checkName("pair", next.Pair); err != nil {
+	if err := checkName("pair", next.VM); err != nil {
 		return err
 	}
 	return witness.CheckSwap(prev, next)

@@ -35,8 +35,8 @@ const (
 
 func (a *Witness) hostKey(host string) string { return a.cfg.Prefix + "/nodes/" + host }
 
-func (a *Witness) viewKey(host, pair string) string {
-	return a.cfg.Prefix + "/views/" + host + "/" + pair
+func (a *Witness) viewKey(host, vm string) string {
+	return a.cfg.Prefix + "/views/" + host + "/" + vm
 }
 
 // RegisterHost reports that the host is alive, and writes its entry if it has changed.
@@ -140,35 +140,35 @@ func (a *Witness) ForgetHost(ctx context.Context, name string) error {
 }
 
 // Forget removes a host's view of a VM.
-func (a *Witness) Forget(ctx context.Context, pair, host string) error {
-	op := "forget VM " + pair
+func (a *Witness) Forget(ctx context.Context, vm, host string) error {
+	op := "forget VM " + vm
 	if err := checkName("node", host); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if err := checkName("pair", pair); err != nil {
+	if err := checkName("pair", vm); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	_, err := a.change(ctx, op, clientv3.OpDelete(a.viewKey(host, pair)))
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.viewKey(host, vm)))
 	return err
 }
 
-func (a *Witness) specKey(pair string) string { return a.cfg.Prefix + "/specs/" + pair }
+func (a *Witness) specKey(vm string) string { return a.cfg.Prefix + "/specs/" + vm }
 
-// ForgetPair removes what the registry has of a VM. Its record stays.
-func (a *Witness) ForgetPair(ctx context.Context, pair string) error {
-	op := "forget VM " + pair
-	if err := checkName("pair", pair); err != nil {
+// ForgetVM removes what the registry has of a VM. Its record stays.
+func (a *Witness) ForgetVM(ctx context.Context, vm string) error {
+	op := "forget VM " + vm
+	if err := checkName("pair", vm); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	all, err := a.Pairs(ctx)
+	all, err := a.VMs(ctx)
 	if err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	ops := []clientv3.Op{clientv3.OpDelete(a.specKey(pair))}
+	ops := []clientv3.Op{clientv3.OpDelete(a.specKey(vm))}
 	for _, p := range all {
-		if p.Name == pair {
+		if p.Name == vm {
 			for _, v := range p.Views {
-				ops = append(ops, clientv3.OpDelete(a.viewKey(v.Node, pair)))
+				ops = append(ops, clientv3.OpDelete(a.viewKey(v.Node, vm)))
 			}
 		}
 	}
@@ -177,16 +177,16 @@ func (a *Witness) ForgetPair(ctx context.Context, pair string) error {
 }
 
 // Remove deletes the ownership record of a VM. witness.Witness says when that is allowed.
-func (a *Witness) Remove(ctx context.Context, pair string) error {
-	op := "remove record of VM " + pair
-	if err := checkName("pair", pair); err != nil {
+func (a *Witness) Remove(ctx context.Context, vm string) error {
+	op := "remove record of VM " + vm
+	if err := checkName("pair", vm); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	_, err := a.change(ctx, op, clientv3.OpDelete(a.recordKey(pair)))
+	_, err := a.change(ctx, op, clientv3.OpDelete(a.recordKey(vm)))
 	if err == nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		delete(a.seen, pair)
+		delete(a.seen, vm)
 	}
 	return err
 }
@@ -227,20 +227,20 @@ func (a *Witness) Hosts(ctx context.Context) ([]registry.Node, error) {
 	return hosts, nil
 }
 
-// Pairs lists the VMs.
-func (a *Witness) Pairs(ctx context.Context) ([]registry.Pair, error) {
+// VMs lists the VMs.
+func (a *Witness) VMs(ctx context.Context) ([]registry.Pair, error) {
 	const op = "list VMs"
 	kvs, err := a.list(ctx, a.cfg.Prefix+"/pairs/", a.cfg.Prefix+"/views/", a.aliveKey(""))
 	if err != nil {
 		return nil, named(op, false, err)
 	}
 	seen := a.seenAlive(kvs[2])
-	pairs := map[string]*registry.Pair{}
+	vms := map[string]*registry.Pair{}
 	entryOf := func(name string) *registry.Pair {
-		if pairs[name] == nil {
-			pairs[name] = &registry.Pair{Name: name}
+		if vms[name] == nil {
+			vms[name] = &registry.Pair{Name: name}
 		}
-		return pairs[name]
+		return vms[name]
 	}
 	for _, kv := range kvs[0] {
 		name, ok := strings.CutSuffix(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/pairs/"), "/record")
@@ -254,19 +254,19 @@ func (a *Witness) Pairs(ctx context.Context) ([]registry.Pair, error) {
 		}
 	}
 	for _, kv := range kvs[1] {
-		host, pair, ok := strings.Cut(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/views/"), "/")
-		if !ok || checkName("pair", pair) != nil || checkName("node", host) != nil {
+		host, vm, ok := strings.Cut(strings.TrimPrefix(string(kv.Key), a.cfg.Prefix+"/views/"), "/")
+		if !ok || checkName("pair", vm) != nil || checkName("node", host) != nil {
 			continue
 		}
 		var v registry.View
-		if err := json.Unmarshal(kv.Value, &v); err != nil || v.Pair != pair || v.Node != host {
-			v = registry.View{Pair: pair, Node: host, Reason: "its entry cannot be read"}
+		if err := json.Unmarshal(kv.Value, &v); err != nil || v.Pair != vm || v.Node != host {
+			v = registry.View{Pair: vm, Node: host, Reason: "its entry cannot be read"}
 		}
 		v.Updated = lastSeen(v.Updated, seen[host])
-		entryOf(pair).Views = append(entryOf(pair).Views, v) // in the keys' order: by host
+		entryOf(vm).Views = append(entryOf(vm).Views, v) // in the keys' order: by host
 	}
 	var all []registry.Pair
-	for _, p := range pairs {
+	for _, p := range vms {
 		all = append(all, *p)
 	}
 	slices.SortFunc(all, func(x, y registry.Pair) int { return strings.Compare(x.Name, y.Name) })

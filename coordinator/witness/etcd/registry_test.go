@@ -57,9 +57,9 @@ func TestRegistry(t *testing.T) {
 	for _, some := range [][]registry.View{{vb, vo}, {va}, {}} {
 		must.OK(t, b.Publish(ctx, some...))
 	}
-	pairs := func(want ...registry.Pair) {
+	vms := func(want ...registry.Pair) {
 		t.Helper()
-		got, err := a.Pairs(ctx)
+		got, err := a.VMs(ctx)
 		must.OK(t, err)
 		for _, p := range got {
 			for i := range p.Views {
@@ -71,12 +71,12 @@ func TestRegistry(t *testing.T) {
 		}
 	}
 	q := registry.Pair{Name: "q", Record: record("q", 1, "b", "")}
-	pairs(registry.Pair{Name: "only-seen", Views: []registry.View{vo}}, registry.Pair{Name: "p", Record: rp, Views: []registry.View{va, vb}}, q)
+	vms(registry.Pair{Name: "only-seen", Views: []registry.View{vo}}, registry.Pair{Name: "p", Record: rp, Views: []registry.View{va, vb}}, q)
 
 	must.OK(t, a.Forget(ctx, "p", "a"))
 	must.OK(t, a.ForgetHost(ctx, "b"))
 	hosts(na)
-	pairs(registry.Pair{Name: "p", Record: rp}, q)
+	vms(registry.Pair{Name: "p", Record: rp}, q)
 
 	// What others wrote there is shown as far as it can be.
 	c.put(t, a, a.hostKey("z"), "?")
@@ -85,7 +85,7 @@ func TestRegistry(t *testing.T) {
 	c.put(t, a, a.cfg.Prefix+"/pairs/x/else", "?")
 	c.put(t, a, a.cfg.Prefix+"/views/strange", "?")
 	hosts(na, registry.Node{Name: "z"})
-	got, err := a.Pairs(ctx)
+	got, err := a.VMs(ctx)
 	if err != nil || len(got) != 2 || len(got[0].Views) != 1 || got[0].Views[0].Reason == "" || got[1].Broken == "" {
 		t.Errorf("pairs with foreign entries: %+v, %v", got, err)
 	}
@@ -113,16 +113,16 @@ func TestPublishMany(t *testing.T) {
 		views[i] = registry.View{Pair: fmt.Sprintf("p%03d", i), Node: "a", State: "protected"}
 	}
 	must.OK(t, a.Publish(ctx, views...))
-	pairs, err := a.Pairs(ctx)
-	if err != nil || len(pairs) != len(views) {
-		t.Fatalf("%d pairs, %v", len(pairs), err)
+	vms, err := a.VMs(ctx)
+	if err != nil || len(vms) != len(views) {
+		t.Fatalf("%d pairs, %v", len(vms), err)
 	}
 	revisions := map[int64]bool{}
 	kvs, err := a.list(ctx, a.viewKey("a", ""))
 	must.OK(t, err)
 	for i, kv := range kvs[0] {
 		revisions[kv.ModRevision] = true
-		if p := pairs[i]; len(p.Views) != 1 || p.Views[0] != views[i] {
+		if p := vms[i]; len(p.Views) != 1 || p.Views[0] != views[i] {
 			t.Errorf("%+v, want %+v", p.Views, views[i])
 		}
 	}
@@ -135,31 +135,31 @@ func TestPublishMany(t *testing.T) {
 	}
 }
 
-// TestForgetPair: a VM is forgotten with all views of it and a stored description, and its record
+// TestForgetVM: a VM is forgotten with all views of it and a stored description, and its record
 // stays.
-func TestForgetPair(t *testing.T) {
+func TestForgetVM(t *testing.T) {
 	c := newCluster(t, 1)
 	a, b := c.open(t), c.open(t)
 	ctx := within(t, longEnough)
 	now := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
-	_, err := a.write(ctx, "store a description", a.specKey("p"), registry.Spec{Pair: "p"})
+	_, err := a.write(ctx, "store a description", a.specKey("p"), registry.Spec{VM: "p"})
 	must.OK(t, err)
 	won(t, a, witness.Record{}, record("p", 1, "a", ""))
 	for _, host := range []string{"a", "b"} {
 		must.OK(t, a.Publish(ctx, registry.View{Pair: "p", Node: host, State: "stopped", Since: now, Updated: now}))
 	}
-	must.OK(t, b.ForgetPair(ctx, "p"))
+	must.OK(t, b.ForgetVM(ctx, "p"))
 	stored, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (*clientv3.GetResponse, error) {
 		return e.kv.Get(ctx, a.specKey("p"))
 	})
 	if err != nil || stored.Count != 0 {
 		t.Errorf("the description: %+v, %v", stored, err)
 	}
-	pairs, err := a.Pairs(ctx)
-	if err != nil || len(pairs) != 1 || len(pairs[0].Views) != 0 || pairs[0].Record.Generation != 1 {
-		t.Errorf("pairs: %+v, %v", pairs, err)
+	vms, err := a.VMs(ctx)
+	if err != nil || len(vms) != 1 || len(vms[0].Views) != 0 || vms[0].Record.Generation != 1 {
+		t.Errorf("pairs: %+v, %v", vms, err)
 	}
-	if err := a.ForgetPair(ctx, ""); err == nil || !strings.Contains(err.Error(), "is not the name of a pair") {
+	if err := a.ForgetVM(ctx, ""); err == nil || !strings.Contains(err.Error(), "is not the name of a pair") {
 		t.Errorf("wrong name: %v", err)
 	}
 	if err := a.RegisterHost(ctx, registry.Node{Name: "a", Domain: strings.Repeat("x", maxEntry)}); err == nil || !strings.Contains(err.Error(), "at most") {

@@ -36,7 +36,7 @@ func (a *Witness) inheritanceKey() string { return a.cfg.Prefix + "/inheritance"
 type Candidate struct {
 	ID        string            // its identity; "" = it has none
 	Reserved  string            // the identity that it has, or will get, as an heir; "" = none
-	Pairs     []string          // the VMs of which it has a record
+	VMs       []string          // the VMs of which it has a record
 	Inherited map[string]uint64 // by VM: the generation that Fill wrote
 
 	probe    *Witness  // has no identity, so it refuses no cluster
@@ -133,7 +133,7 @@ func (c *Candidate) commit(ctx context.Context, writes []clientv3.Op) error {
 		c.Reserved = identity{in.Token, res.Header.ClusterId}.String()
 	}
 	for _, kv := range answers[2].GetResponseRange().GetKvs() {
-		c.Pairs = append(c.Pairs, strings.TrimSuffix(strings.TrimPrefix(string(kv.Key), records), "/record"))
+		c.VMs = append(c.VMs, strings.TrimSuffix(strings.TrimPrefix(string(kv.Key), records), "/record"))
 	}
 	return nil
 }
@@ -174,8 +174,8 @@ func (c *Candidate) Fill(ctx context.Context, records []witness.Record) error {
 			if err = errors.Join(err, checkSwap(witness.Record{}, r)); err != nil {
 				return fmt.Errorf("%s: %w", op, err)
 			}
-			puts = append(puts, clientv3.OpPut(c.probe.recordKey(r.Pair), string(value)))
-			in.Generations[r.Pair] = r.Generation
+			puts = append(puts, clientv3.OpPut(c.probe.recordKey(r.VM), string(value)))
+			in.Generations[r.VM] = r.Generation
 		}
 		writes = append(writes, clientv3.OpTxn(nil, puts, nil))
 	}

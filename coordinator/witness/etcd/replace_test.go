@@ -43,8 +43,8 @@ func TestFill(t *testing.T) {
 	must.OK(t, second.Fill(ctx, records))
 	holds(t, a, records[0])
 	holds(t, a, next)
-	if !second.IsHeir() || len(second.Pairs) != 300 || second.Inherited["g299"] != 7 {
-		t.Errorf("heir %v, %d pairs, inherited %d", second.IsHeir(), len(second.Pairs), second.Inherited["g299"])
+	if !second.IsHeir() || len(second.VMs) != 300 || second.Inherited["g299"] != 7 {
+		t.Errorf("heir %v, %d pairs, inherited %d", second.IsHeir(), len(second.VMs), second.Inherited["g299"])
 	}
 }
 

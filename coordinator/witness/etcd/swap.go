@@ -17,15 +17,15 @@ import (
 // put.
 
 // Get reads the record of a VM.
-func (a *Witness) Get(ctx context.Context, pair string) (witness.Record, error) {
-	s, err := a.get(ctx, pair)
-	return s.record, named("read record of VM "+pair, false, err)
+func (a *Witness) Get(ctx context.Context, vm string) (witness.Record, error) {
+	s, err := a.get(ctx, vm)
+	return s.record, named("read record of VM "+vm, false, err)
 }
 
 // Swap replaces the record of a VM. See the package's comment for what happens to a swap whose
 // answer is lost.
 func (a *Witness) Swap(ctx context.Context, prev, next witness.Record) (witness.Record, error) {
-	op := "swap record of VM " + next.Pair
+	op := "swap record of VM " + next.VM
 	if err := checkSwap(prev, next); err != nil {
 		return witness.Record{}, fmt.Errorf("%s: %w", op, err)
 	}
@@ -33,10 +33,10 @@ func (a *Witness) Swap(ctx context.Context, prev, next witness.Record) (witness.
 	defer cancel()
 	// base is the last known state of the key. A swap that follows a read or a swap needs no
 	// further read.
-	base, ok := a.newest(next.Pair)
+	base, ok := a.newest(next.VM)
 	if !ok || base.record != prev {
 		var err error
-		if base, err = a.get(ctx, next.Pair); err != nil {
+		if base, err = a.get(ctx, next.VM); err != nil {
 			return witness.Record{}, named(op, false, err)
 		}
 	}
@@ -51,7 +51,7 @@ func (a *Witness) Swap(ctx context.Context, prev, next witness.Record) (witness.
 		if err != nil {
 			return witness.Record{}, fmt.Errorf("%s: %w", op, err)
 		}
-		now, left, err := a.put(ctx, base, value, next.Pair)
+		now, left, err := a.put(ctx, base, value, next.VM)
 		unknown = unknown || left
 		switch {
 		case err != nil:
@@ -69,13 +69,13 @@ func (a *Witness) Swap(ctx context.Context, prev, next witness.Record) (witness.
 // put asks etcd to write value if the key is still as in base. It returns what the key holds
 // afterwards. left reports whether a write without a good answer may have been, or may still be,
 // carried out.
-func (a *Witness) put(ctx context.Context, base state, value []byte, pair string) (now state, left bool, err error) {
+func (a *Witness) put(ctx context.Context, base state, value []byte, vm string) (now state, left bool, err error) {
 	// pin returns the identity of this host's cluster. The write must reach no other cluster.
 	identity, err := a.pin(ctx)
 	if err != nil {
 		return state{}, false, err
 	}
-	key := a.recordKey(pair)
+	key := a.recordKey(vm)
 	conditions := []clientv3.Cmp{
 		clientv3.Compare(clientv3.Value(a.identityKey()), "=", identity.token),
 		clientv3.Compare(clientv3.ModRevision(key), "=", base.revision),
@@ -90,14 +90,14 @@ func (a *Witness) put(ctx context.Context, base state, value []byte, pair string
 			Then(clientv3.OpPut(key, string(value))).
 			Else(clientv3.OpGet(a.identityKey()), clientv3.OpGet(key)).Commit()
 		if errors.Is(err, rpctypes.ErrNoSpace) {
-			return afterNoSpace(ctx, e, key, pair, base, err)
+			return afterNoSpace(ctx, e, key, vm, base, err)
 		}
 		if err != nil {
 			return state{}, err
 		}
 		if res.Succeeded {
 			kv := &mvccpb.KeyValue{Key: []byte(key), Value: value, ModRevision: res.Header.Revision}
-			return stateOf(kv, key, pair)
+			return stateOf(kv, key, vm)
 		}
 		if len(res.Responses) != 2 {
 			return state{}, fmt.Errorf("transaction answered with %d parts, not 2", len(res.Responses))
@@ -105,10 +105,10 @@ func (a *Witness) put(ctx context.Context, base state, value []byte, pair string
 		if err := sameIdentity(identity, only(res.Responses[0].GetResponseRange())); err != nil {
 			return state{}, err
 		}
-		return stateOf(only(res.Responses[1].GetResponseRange()), key, pair)
+		return stateOf(only(res.Responses[1].GetResponseRange()), key, vm)
 	})
 	if err == nil {
-		err = a.note(identity, pair, now)
+		err = a.note(identity, vm, now)
 		// note fails if this host has moved to a new cluster meanwhile (replace.go).
 		// Another host may have read the write in the former cluster, and then the new cluster
 		// inherits it.
@@ -120,7 +120,7 @@ func (a *Witness) put(ctx context.Context, base state, value []byte, pair string
 // afterNoSpace finds out what became of a write that etcd answered with "no space": etcd carries
 // out the write that crosses its quota, and refuses those that follow. The write is over when that
 // answer comes, so a read decides.
-func afterNoSpace(ctx context.Context, e *endpoint, key, pair string, base state, cause error) (state, error) {
+func afterNoSpace(ctx context.Context, e *endpoint, key, vm string, base state, cause error) (state, error) {
 	res, err := e.kv.Get(ctx, key)
 	if err != nil {
 		return state{}, cause
@@ -132,12 +132,12 @@ func afterNoSpace(ctx context.Context, e *endpoint, key, pair string, base state
 	if kv.GetModRevision() == base.revision {
 		return state{}, notDoneError{cause}
 	}
-	return stateOf(kv, key, pair)
+	return stateOf(kv, key, vm)
 }
 
 // get reads the key of a VM.
-func (a *Witness) get(ctx context.Context, pair string) (state, error) {
-	if err := checkName("pair", pair); err != nil {
+func (a *Witness) get(ctx context.Context, vm string) (state, error) {
+	if err := checkName("pair", vm); err != nil {
 		return state{}, err
 	}
 	ctx, cancel := a.bounded(ctx)
@@ -146,7 +146,7 @@ func (a *Witness) get(ctx context.Context, pair string) (state, error) {
 	if err != nil {
 		return state{}, err
 	}
-	key := a.recordKey(pair)
+	key := a.recordKey(vm)
 	s, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (state, error) {
 		// A transaction, so that both keys are of one cluster and one moment. Its reads are
 		// linearizable.
@@ -160,10 +160,10 @@ func (a *Witness) get(ctx context.Context, pair string) (state, error) {
 		if err := sameIdentity(identity, only(res.Responses[0].GetResponseRange())); err != nil {
 			return state{}, err
 		}
-		return stateOf(only(res.Responses[1].GetResponseRange()), key, pair)
+		return stateOf(only(res.Responses[1].GetResponseRange()), key, vm)
 	})
 	if err == nil {
-		err = a.note(identity, pair, s)
+		err = a.note(identity, vm, s)
 	}
 	if err != nil {
 		return state{}, err
@@ -180,11 +180,11 @@ func only(r *pb.RangeResponse) *mvccpb.KeyValue {
 }
 
 // stateOf decodes what etcd holds under a VM's key. kv is nil if the key does not exist.
-func stateOf(kv *mvccpb.KeyValue, key, pair string) (state, error) {
+func stateOf(kv *mvccpb.KeyValue, key, vm string) (state, error) {
 	if kv == nil {
 		return state{}, nil
 	}
-	st, why := decodeRecord(kv.Value, pair)
+	st, why := decodeRecord(kv.Value, vm)
 	if why != "" {
 		return state{}, &CorruptError{Key: key, Why: why}
 	}
@@ -192,10 +192,10 @@ func stateOf(kv *mvccpb.KeyValue, key, pair string) (state, error) {
 }
 
 // newest is the newest state of a VM's key that was seen.
-func (a *Witness) newest(pair string) (state, bool) {
+func (a *Witness) newest(vm string) (state, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s, ok := a.seen[pair]
+	s, ok := a.seen[vm]
 	return s, ok
 }
 
@@ -203,14 +203,14 @@ func (a *Witness) newest(pair string) (state, bool) {
 // comes from an etcd that was restored from a backup. The pair machine decides which. note refuses
 // the late answer of a cluster that was given up, because the new cluster has not inherited that
 // state.
-func (a *Witness) note(from identity, pair string, s state) error {
+func (a *Witness) note(from identity, vm string, s state) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if from != a.identity {
 		return &OtherClusterError{Want: a.identity.token, Have: from.token}
 	}
-	if known, ok := a.seen[pair]; !ok || s.record.Generation >= known.record.Generation {
-		a.seen[pair] = s
+	if known, ok := a.seen[vm]; !ok || s.record.Generation >= known.record.Generation {
+		a.seen[vm] = s
 	}
 	return nil
 }

@@ -74,8 +74,8 @@ func TestSwapRefusesWhatNoCallerMeans(t *testing.T) {
 		"two VMs":              {record("p", 1, "a", ""), record("q", 2, "a", "")},
 		"name with a slash":    {witness.Record{}, record("p/q", 1, "a", "")},
 		"no name":              {witness.Record{}, record("", 1, "a", "")},
-		"more than a record":   {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Reason: strings.Repeat("x", maxRecord)}},
-		"ended with a standby": {witness.Record{}, witness.Record{Pair: "p", Generation: 1, Primary: "a", Secondary: "b", Ended: true}},
+		"more than a record":   {witness.Record{}, witness.Record{VM: "p", Generation: 1, Primary: "a", Reason: strings.Repeat("x", maxRecord)}},
+		"ended with a standby": {witness.Record{}, witness.Record{VM: "p", Generation: 1, Primary: "a", Secondary: "b", Ended: true}},
 	} {
 		_, err := a.Swap(within(t, longEnough), tc.prev, tc.next)
 		if err == nil || errors.Is(err, witness.ErrLost) || errors.Is(err, witness.ErrUnknown) {
@@ -103,7 +103,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	a, ctx := c.open(t), within(t, longEnough)
 	const value = `{"format":"colod-record-1","record":{"pair":"p","generation":7,"speaker":"a","standby":"b","ended":false,"reason":"",` +
 		`"added":[%d]},"writer":"w","more":{}}`
-	prev, next := witness.Record{Pair: "p", Generation: 7, Primary: "a", Secondary: "b"}, witness.Record{Pair: "p", Generation: 8, Primary: "b"}
+	prev, next := witness.Record{VM: "p", Generation: 7, Primary: "a", Secondary: "b"}, witness.Record{VM: "p", Generation: 8, Primary: "b"}
 	c.put(t, a, a.recordKey("p"), fmt.Sprintf(value, 1))
 	if got, err := a.Get(ctx, "p"); err != nil || got != prev {
 		t.Fatalf("read %v: %v", got, err)
@@ -176,7 +176,7 @@ func TestRecordThatWentBack(t *testing.T) {
 		t.Errorf("Ready: %v", err)
 	}
 	a = c.open(t)
-	m := pair.New(pair.Config{Pair: "p", Self: "b", Peers: []string{"a"}})
+	m := pair.New(pair.Config{VM: "p", Self: "b", Peers: []string{"a"}})
 	todo := m.Step(pair.Start{Boot: 1, Last: pair.Newest{Record: newest}})
 	for len(todo) > 0 {
 		var ev pair.Event
@@ -373,14 +373,14 @@ func TestCloseEndsWhatIsUnderWay(t *testing.T) {
 }
 
 // history is every record of a VM that etcd ever held, in order.
-func (c *cluster) history(t *testing.T, a *Witness, pair string, last uint64) []stored {
+func (c *cluster) history(t *testing.T, a *Witness, vm string, last uint64) []stored {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), longEnough)
 	defer cancel()
 	var all []stored
-	for res := range a.endpoints[a.preferred.Load()].client.Watch(ctx, a.recordKey(pair), clientv3.WithRev(1)) {
+	for res := range a.endpoints[a.preferred.Load()].client.Watch(ctx, a.recordKey(vm), clientv3.WithRev(1)) {
 		for _, ev := range res.Events {
-			st, why := decodeRecord(ev.Kv.Value, pair)
+			st, why := decodeRecord(ev.Kv.Value, vm)
 			if why != "" {
 				t.Fatal(why)
 			}
@@ -403,13 +403,13 @@ func TestSwapsWhileSpaceEnds(t *testing.T) {
 	// Each swap is sent once, so that one answer decides.
 	a := c.open(t, func(cfg *Config) { cfg.Hedge, cfg.Attempt = longEnough, longEnough })
 	reason := strings.Repeat("x", 6000)
-	const pairs = 64
-	var last, refused [pairs]witness.Record // last is what was won
+	const vms = 64
+	var last, refused [vms]witness.Record // last is what was won
 	var wg sync.WaitGroup
-	for i := range pairs {
+	for i := range vms {
 		wg.Go(func() {
 			for refused[i].Generation == 0 {
-				next := witness.Record{Pair: fmt.Sprintf("p%d", i), Generation: last[i].Generation + 1, Primary: "a", Reason: reason}
+				next := witness.Record{VM: fmt.Sprintf("p%d", i), Generation: last[i].Generation + 1, Primary: "a", Reason: reason}
 				_, err := a.Swap(within(t, longEnough), last[i], next)
 				switch {
 				case err == nil:
@@ -424,9 +424,9 @@ func TestSwapsWhileSpaceEnds(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	for i := range pairs {
+	for i := range vms {
 		if refused[i].Exists() {
-			got, err := a.Get(within(t, longEnough), refused[i].Pair)
+			got, err := a.Get(within(t, longEnough), refused[i].VM)
 			if err != nil || got.Generation != last[i].Generation {
 				t.Errorf("pair %d: generation %d was won, %d refused, and %d is there (%v)", i, last[i].Generation, refused[i].Generation, got.Generation, err)
 			}

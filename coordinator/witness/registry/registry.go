@@ -80,7 +80,7 @@ type Pair struct {
 
 // Spec is the description of a VM, for hosts that do not have the VM in their configuration.
 type Spec struct {
-	Pair    string          `json:"pair"`
+	VM      string          `json:"pair"`
 	Host    string          `json:"node"`   // whose description it is
 	Config  json.RawMessage `json:"config"` // as in the configuration file (config.EncodePair)
 	Updated time.Time       `json:"updated"`
@@ -103,9 +103,9 @@ type Registry interface {
 	// takes.
 	Publish(ctx context.Context, views ...View) error
 	// Forget removes a host's view of a VM.
-	Forget(ctx context.Context, pair, host string) error
-	// ForgetPair removes all hosts' views of the VM, and its description if one is stored.
-	ForgetPair(ctx context.Context, pair string) error
-	// Pairs lists the VMs that have a record or a view, ordered by name.
-	Pairs(ctx context.Context) ([]Pair, error)
+	Forget(ctx context.Context, vm, host string) error
+	// ForgetVM removes all hosts' views of the VM, and its description if one is stored.
+	ForgetVM(ctx context.Context, vm string) error
+	// VMs lists the VMs that have a record or a view, ordered by name.
+	VMs(ctx context.Context) ([]Pair, error)
 }

@@ -530,7 +530,7 @@ var pages = []page{
 			{"failed-claim-forgets", "TestFailedClaimKeepsTheNote", "the note stays until the VM is taken",
 				"qemu, err := c.Adopter.ClaimQEMU(", "c.forget()\n\tqemu, err := c.Adopter.ClaimQEMU("},
 			{"launch-for-other-program", "TestVMOfAnotherProgramIsNotLaunched", "a VM that another program starts is launched only on request",
-				"c.launches.Load() || !c.Pair.VM.Adopt", "true"},
+				"c.launches.Load() || !c.VMConfig.VM.Adopt", "true"},
 		}},
 	}},
 	{"Identities", "dev/identity.md", []file{
@@ -704,7 +704,7 @@ var pages = []page{
 			{"site-key-not-saved", "TestKeyIsSavedBeforeItSeals", "a key is on the disk before it seals anything",
 				"k.saveKeys(); err != nil", "error(nil); err != nil"},
 			{"site-delete-again", "TestImagesAreDeletedOncePerRemoval", "images are deleted once per removal",
-				"r.Images && k.state.Cleaned[pair] != r.Revision,", "r.Images,"},
+				"r.Images && k.state.Cleaned[vm] != r.Revision,", "r.Images,"},
 		}},
 		{"coordinator/site/description.go", []fault{
 			{"site-older-entry-wins", "TestNewerEntryWinsEachMerge", "in a merge the newer entry wins",
@@ -732,11 +732,11 @@ var pages = []page{
 		}},
 		{"coordinator/site/set.go", []fault{
 			{"site-machine-changes-at-once", "TestStories", "the keys of the machine wait for the next start",
-				"diskWaits || ruleOf(pair, key)&atStart != 0", "diskWaits"},
+				"diskWaits || ruleOf(vm, key)&atStart != 0", "diskWaits"},
 		}},
 		{"coordinator/site/file.go", []fault{
 			{"site-conflict-ignored", "TestStories", "an edit against another setting is a conflict",
-				"(was == target || d.isUndo(pair, key)) &&", ""},
+				"(was == target || d.isUndo(vm, key)) &&", ""},
 		}},
 		{"coordinator/site/undo.go", []fault{
 			{"undo-forces-own-value", "TestUndoLeavesOwnValuesToTheFile", "an undo forces no value of one file on other hosts",
@@ -744,7 +744,7 @@ var pages = []page{
 		}},
 		{"coordinator/site/identity.go", []fault{
 			{"deleted-vm-keeps-id", "TestNamesakes", "a deleted VM that is started gets a new ID",
-				"c.dropMarks(pair)\n\tc.addMark(pair, followsDeleted)", "c.addMark(pair, followsDeleted)"},
+				"c.dropMarks(vm)\n\tc.addMark(vm, followsDeleted)", "c.addMark(vm, followsDeleted)"},
 		}},
 		{"coordinator/witness/site.go", []fault{
 			{"file-site-no-compare", "TestSiteSwapCompares", "change, step 3: the file witness compares",

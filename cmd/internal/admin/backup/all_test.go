@@ -53,7 +53,7 @@ func TestAllOmitsNoVM(t *testing.T) {
 	}
 	isBroken.Store(true)
 	all, err = r.TakeAll(t.Context(), Options{To: t.TempDir(), Keep: 1})
-	if err != nil || len(all) != 2 || all[0].Pair != "web1" || all[0].Error != "" || !strings.Contains(all[1].Error, "may have more VMs") {
+	if err != nil || len(all) != 2 || all[0].VM != "web1" || all[0].Error != "" || !strings.Contains(all[1].Error, "may have more VMs") {
 		t.Errorf("without the overview: %+v, %v", all, err)
 	}
 }

@@ -26,7 +26,7 @@ import (
 
 // Options of a backup.
 type Options struct {
-	Pair     string
+	VM       string
 	To       string // file or directory
 	Base     string // the same of an earlier backup, of which only what differs is written; "": a whole backup
 	Replace  bool   // files that are there already, when the new ones are complete
@@ -50,7 +50,7 @@ type Options struct {
 	id        string
 	order     time.Time // see manifest
 	machine   *api.BackupMachine
-	vm        Owner
+	owner     Owner
 	deleted   []string // before the backup
 	// skipUnchanged makes no backup of a stopped VM whose disks the series has. Copies of one state
 	// would push out all earlier states.
@@ -59,7 +59,7 @@ type Options struct {
 
 // Result is a backup that is complete.
 type Result struct {
-	Pair     string    `json:"pair"`
+	VM       string    `json:"pair"`
 	Host     string    `json:"node"`           // the host that ran the VM
 	Time     time.Time `json:"time"`           // that the disks are of
 	Frozen   bool      `json:"frozen"`         // the VM's file systems were frozen at that time
@@ -93,7 +93,7 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 		return nil, err
 	}
 	if o.Keep > 0 {
-		dir, err := openSeries(o.To, o.Pair)
+		dir, err := openSeries(o.To, o.VM)
 		if err != nil {
 			return nil, err
 		}
@@ -105,7 +105,7 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 	}
 	o.id = rand.Text()
 	var res *Result
-	err := c.Backup(ctx, o.Pair, api.BackupRequest{NoFreeze: o.NoFreeze}, func(ctx context.Context, s *api.BackupSnapshot) (err error) {
+	err := c.Backup(ctx, o.VM, api.BackupRequest{NoFreeze: o.NoFreeze}, func(ctx context.Context, s *api.BackupSnapshot) (err error) {
 		if err := o.describe(ctx, c, s); err != nil {
 			return err
 		}
@@ -127,12 +127,12 @@ func Take(ctx context.Context, c *api.Client, o Options) (*Result, error) {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("no older backup was deleted, because colod cannot tell which files the VMs need: %v", o.ConfigErr))
 		return res, nil
 	}
-	deleted, err := pruneSeries(o.To, o.vm, o.Keep, o.StateDir)
+	deleted, err := pruneSeries(o.To, o.owner, o.Keep, o.StateDir)
 	if err != nil {
 		return nil, fmt.Errorf("%s is complete, but an older backup cannot be deleted: %w", o.To, err)
 	}
 	res.Deleted = append(o.deleted, deleted...)
-	if others := describeOthers(filepath.Dir(o.To), o.vm); others != "" {
+	if others := describeOthers(filepath.Dir(o.To), o.owner); others != "" {
 		res.Warnings = append(res.Warnings, others)
 	}
 	return res, nil
@@ -144,7 +144,7 @@ func (o *Options) describe(ctx context.Context, c *api.Client, s *api.BackupSnap
 	if err == nil {
 		o.machine, err = c.BackupMachine(ctx, s)
 	}
-	o.vm = NewOwner(identity, o.machine)
+	o.owner = NewOwner(identity, o.machine)
 	return err
 }
 
@@ -152,8 +152,8 @@ func (o *Options) describe(ctx context.Context, c *api.Client, s *api.BackupSnap
 // allows one backup of a VM at a time, and this is it.
 func (o *Options) writeMember(ctx context.Context, c *api.Client, s *api.BackupSnapshot) (_ *Result, err error) {
 	series := o.To
-	sweepSeries(series, o.vm)
-	if all := listOwn(series, o.vm); o.skipUnchanged && s.Stopped != "" && len(all) > 0 {
+	sweepSeries(series, o.owner)
+	if all := listOwn(series, o.owner); o.skipUnchanged && s.Stopped != "" && len(all) > 0 {
 		if last := all[len(all)-1]; last.manifest.Stopped == s.Stopped {
 			return &Result{unchanged: true, Files: []File{{Path: last.images[0]}}}, nil
 		}
@@ -162,7 +162,7 @@ func (o *Options) writeMember(ctx context.Context, c *api.Client, s *api.BackupS
 		return nil, fmt.Errorf("delete the backups beyond the %d to keep: %w", o.Keep, err)
 	}
 	o.order = nextOrder(series, s.Time)
-	o.To, err = addMember(series, o.vm, time.Now())
+	o.To, err = addMember(series, o.owner, time.Now())
 	defer closeMember(o.To)
 	if err != nil {
 		return nil, err
@@ -284,8 +284,8 @@ func (o *Options) write(ctx context.Context, c *api.Client, s *api.BackupSnapsho
 	if err := o.room(ctx, s, paths, source); err != nil {
 		return nil, err
 	}
-	res := &Result{Pair: s.Pair, Host: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: true,
-		VMID: o.vm.Identity.String()}
+	res := &Result{VM: s.Pair, Host: s.Node, Time: s.Time, Frozen: s.Frozen, Note: s.Note, Compared: !o.NoCheck, ID: o.id, Described: true,
+		VMID: o.owner.Identity.String()}
 	for i, d := range s.Disks {
 		if err := o.writeDisk(ctx, c, s, d, source(d), paths[i], bases[i]); err != nil {
 			return nil, fmt.Errorf("disk %d: %w", d.Disk, err)
@@ -415,8 +415,8 @@ func (o *Options) writeDisk(ctx context.Context, c *api.Client, s *api.BackupSna
 			return err
 		}
 	}
-	m := &manifest{Format: manifestFormat, ID: o.id, Pair: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Order: o.order,
-		Disk: d.Disk, Machine: o.machine, VM: o.vm.Identity, Stopped: s.Stopped}
+	m := &manifest{Format: manifestFormat, ID: o.id, VM: s.Pair, Time: s.Time, Frozen: s.Frozen, Series: o.Keep > 0, Order: o.order,
+		Disk: d.Disk, Machine: o.machine, Identity: o.owner.Identity, Stopped: s.Stopped}
 	for _, d := range s.Disks {
 		m.Disks = append(m.Disks, d.Disk)
 	}

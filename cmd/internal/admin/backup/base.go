@@ -94,11 +94,11 @@ func (o *Options) base(ctx context.Context, s *api.BackupSnapshot, d api.BackupD
 // findNamesake reports whether an image is known to be a backup of another VM with this one's name.
 func (o *Options) findNamesake(path string) (Owner, bool) {
 	l, err := readLayer(path)
-	if err != nil || l.manifest == nil || l.manifest.Pair != o.Pair {
+	if err != nil || l.manifest == nil || l.manifest.VM != o.VM {
 		return Owner{}, false
 	}
 	of := l.manifest.readOwner()
-	return of, o.vm.relate(of, l.manifest.Time) == foreign
+	return of, o.owner.relate(of, l.manifest.Time) == foreign
 }
 
 func same(a, b string) bool {

@@ -191,9 +191,9 @@ func TestBases(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, c := range []struct {
-		to, base, pair string
-		disks          []int
-		want           string // part of the error; else the last part of the base's path
+		to, base, vm string
+		disks        []int
+		want         string // part of the error; else the last part of the base's path
 	}{
 		{"new", "monday", "web1", []int{0}, "monday"},
 		{"new", "latest", "web1", []int{0}, "tuesday"},
@@ -216,7 +216,7 @@ func TestBases(t *testing.T) {
 		if c.base != "" {
 			o.Base = in(c.base)
 		}
-		s, paths := &api.BackupSnapshot{Pair: c.pair}, []string{}
+		s, paths := &api.BackupSnapshot{Pair: c.vm}, []string{}
 		for _, d := range c.disks {
 			s.Disks, paths = append(s.Disks, api.BackupDisk{Disk: d}), append(paths, o.To)
 		}
@@ -228,7 +228,7 @@ func TestBases(t *testing.T) {
 			said = ""
 		}
 		if said != c.want && (err == nil || !strings.Contains(said, c.want)) {
-			t.Errorf("to %s, base %s, disks %v of %s: %q, want %q", c.to, c.base, c.disks, c.pair, said, c.want)
+			t.Errorf("to %s, base %s, disks %v of %s: %q, want %q", c.to, c.base, c.disks, c.vm, said, c.want)
 		}
 	}
 }

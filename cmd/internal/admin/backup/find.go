@@ -21,12 +21,12 @@ type place struct {
 
 // newPlace fails if the directory cannot be read. A VM's nightly series need not exist if it has
 // requested backups, as before its first night.
-func newPlace(dir, pair string) (place, error) {
+func newPlace(dir, vm string) (place, error) {
 	whole := makeAbsolute(dir)
 	requested := filepath.Join(filepath.Dir(whole), requestedDir, filepath.Base(whole))
 	p := place{
-		dir: whole, names: []string{pair, filepath.Base(whole)},
-		series: []string{whole, requested, filepath.Join(whole, pair), filepath.Join(whole, requestedDir, pair)},
+		dir: whole, names: []string{vm, filepath.Base(whole)},
+		series: []string{whole, requested, filepath.Join(whole, vm), filepath.Join(whole, requestedDir, vm)},
 	}
 	_, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) && len(memberDirs(requested)) > 0 {
@@ -80,7 +80,7 @@ func (p place) readSingleBackups() (all []member, unread []unreadImage) {
 		switch {
 		case err != nil && p.mayBeOwn(f.Name(), l):
 			unread = append(unread, unreadImage{st.ModTime(), err})
-		case err != nil || l.manifest == nil || !slices.Contains(p.names, l.manifest.Pair):
+		case err != nil || l.manifest == nil || !slices.Contains(p.names, l.manifest.VM):
 		case !slices.ContainsFunc(all, func(m member) bool { return m.manifest.ID == l.manifest.ID }):
 			if images, err := findSiblings(l); err == nil {
 				all = append(all, member{p.dir, l.manifest, images, l.manifest.readOwner()})

@@ -14,7 +14,7 @@ import (
 func ReadLive(ctx context.Context, c *api.Client, vm, dir string, use func(*Backup, *api.BackupSnapshot) error) error {
 	var failure error
 	err := c.Backup(ctx, vm, api.BackupRequest{}, func(ctx context.Context, s *api.BackupSnapshot) (err error) {
-		b := &Backup{Pair: s.Pair, Time: s.Time}
+		b := &Backup{VM: s.Pair, Time: s.Time}
 		if b.Machine, err = c.BackupMachine(ctx, s); err != nil {
 			return err
 		}

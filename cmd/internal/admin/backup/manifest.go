@@ -22,7 +22,7 @@ type manifest struct {
 	Format int       `json:"format"`         // manifestFormat
 	ID     string    `json:"id"`             // of the backup; the same in all of its images
 	Base   string    `json:"base,omitempty"` // ID of the backup that it needs, if that has one
-	Pair   string    `json:"pair"`
+	VM     string    `json:"pair"`
 	Time   time.Time `json:"time"`
 	Frozen bool      `json:"frozen"`
 	Series bool      `json:"series,omitempty"` // made with Options.Keep, which may delete it
@@ -34,12 +34,12 @@ type manifest struct {
 	// before.
 	Order time.Time `json:"order,omitzero"`
 
-	Machine *api.BackupMachine `json:"machine,omitempty"`
-	VM      *vmid.VMIdentity   `json:"vm,omitempty"`
-	Stopped string             `json:"stopped,omitempty"` // see api.BackupSnapshot
+	Machine  *api.BackupMachine `json:"machine,omitempty"`
+	Identity *vmid.VMIdentity   `json:"vm,omitempty"`
+	Stopped  string             `json:"stopped,omitempty"` // see api.BackupSnapshot
 }
 
-func (m *manifest) readOwner() Owner { return NewOwner(m.VM, m.Machine) }
+func (m *manifest) readOwner() Owner { return NewOwner(m.Identity, m.Machine) }
 
 // manifestFormat is the highest version of the manifest that colod reads, and the one that it writes.
 const manifestFormat = 1

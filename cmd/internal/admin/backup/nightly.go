@@ -40,7 +40,7 @@ func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error
 	if err != nil {
 		return nil, err
 	}
-	n := &night{host: st.Node, to: cfg.Backup.To, day: time.Now(), pairs: cfg.Pairs}
+	n := &night{host: st.Node, to: cfg.Backup.To, day: time.Now(), vms: cfg.Pairs}
 	for _, p := range st.Pairs {
 		if p.Speaker == st.Node {
 			n.own = append(n.own, p.Pair)
@@ -81,7 +81,7 @@ func (r *Runner) TakeWanted(ctx context.Context, file, runDir string) ([]Outcome
 	cfg, err := loadSettings(file)
 	if err != nil {
 		for name := range wanted {
-			r.note(ctx, Options{Pair: name}, nil, err)
+			r.note(ctx, Options{VM: name}, nil, err)
 		}
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (r *Runner) TakeNow(ctx context.Context, file, name string) ([]Outcome, err
 	if cfg.Backup.To == "" {
 		return nil, exitcode.UsageError(fmt.Errorf("name the backup's file, as in colod backup %s /backup/%[1]s.qcow2, or first run colod set backup.to=DIRECTORY", name))
 	}
-	st, err := r.Daemon.FindPairStatus(ctx, name)
+	st, err := r.Daemon.FindVMStatus(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (r *Runner) reportUnreadSettings(ctx context.Context, cause error) {
 	}
 	for _, p := range st.Pairs {
 		if (p.Speaker == st.Node || p.StoppedOn == st.Node) && p.LastBackup != nil {
-			r.report(ctx, Options{Pair: p.Pair}, nil, fmt.Errorf("the settings of the nightly backup cannot be read: %w", cause))
+			r.report(ctx, Options{VM: p.Pair}, nil, fmt.Errorf("the settings of the nightly backup cannot be read: %w", cause))
 		}
 	}
 }
@@ -137,16 +137,16 @@ type night struct {
 	day      time.Time
 	// own are the VMs that ran here when the run began. They stay in the run if they move away,
 	// because the other host may have had its last run of the night.
-	own   []string
-	pairs []config.Pair // as this host describes them
+	own []string
+	vms []config.Pair // as this host describes them
 }
 
 // explainSkip says why a VM gets no backup in this run, or returns "" if one is due.
 func (n *night) explainSkip(p api.PairStatus) string {
 	series := filepath.Join(n.to, p.Pair)
 	vm := Owner{Identity: p.Identity}
-	if at := slices.IndexFunc(n.pairs, func(c config.Pair) bool { return c.Name == p.Pair }); at >= 0 {
-		vm.Config = &n.pairs[at]
+	if at := slices.IndexFunc(n.vms, func(c config.Pair) bool { return c.Name == p.Pair }); at >= 0 {
+		vm.Config = &n.vms[at]
 	}
 	switch b := p.LastBackup; {
 	case p.StoppedOn != "" && p.StoppedOn != n.host:

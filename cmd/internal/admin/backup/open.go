@@ -23,7 +23,7 @@ import (
 
 // Backup is one that is to be checked or restored.
 type Backup struct {
-	Pair  string    `json:"pair,omitempty"` // of which it was made; the oldest backups do not say
+	VM    string    `json:"pair,omitempty"` // of which it was made; the oldest backups do not say
 	Time  time.Time `json:"time"`           // without a manifest: when the file was written
 	Disks []*Disk   `json:"disks"`
 	// Machine is nil for a backup without a description.
@@ -68,16 +68,16 @@ var (
 // Open finds the images of a backup and their bases. path is an image, the directory of a backup,
 // or a [place], whose newest backup is taken. In a directory with the images of several VMs, those
 // of vm are taken.
-func Open(path, pair string) (*Backup, error) { return OpenFor(path, pair, nil) }
+func Open(path, vm string) (*Backup, error) { return OpenFor(path, vm, nil) }
 
 // OpenFor is [Open] for a VM that exists. Of a series that it shares with other VMs, its own newest
 // backup is taken.
-func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
+func OpenFor(path, vm string, owner *Owner) (*Backup, error) {
 	st, err := os.Stat(path)
 	isImage := err == nil && !st.IsDir()
 	chosen := choice{images: []string{path}}
 	if !isImage {
-		if chosen, err = findImages(path, pair, vm); err != nil {
+		if chosen, err = findImages(path, vm, owner); err != nil {
 			return nil, err
 		}
 	}
@@ -88,7 +88,7 @@ func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 	}
 	b := &Backup{Time: first.modified, IsChosen: chosen.isNewest, Unfinished: chosen.unfinished}
 	if m := first.manifest; m != nil {
-		b.Pair, b.Time, b.Machine, b.VMID, b.Owner = m.Pair, m.Time, m.Machine, m.VM.String(), m.readOwner()
+		b.VM, b.Time, b.Machine, b.VMID, b.Owner = m.VM, m.Time, m.Machine, m.Identity.String(), m.readOwner()
 		if len(m.Disks) > 1 || len(paths) > 1 {
 			if paths, err = findSiblings(first); err != nil {
 				return nil, err
@@ -106,10 +106,10 @@ func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 		d := &Disk{Disk: -1, Path: top.path, Bases: c.files()[1:], Size: top.size, chain: c}
 		if found := markText().FindStringSubmatch(top.mark); found != nil {
 			d.Disk, _ = strconv.Atoi(found[1])
-			b.Pair = cmp.Or(b.Pair, found[2])
+			b.VM = cmp.Or(b.VM, found[2])
 		} else if found := imageNamed().FindStringSubmatch(filepath.Base(path)); found != nil {
 			d.Disk, _ = strconv.Atoi(found[2])
-			b.Pair = cmp.Or(b.Pair, found[1])
+			b.VM = cmp.Or(b.VM, found[1])
 		}
 		if first.manifest == nil && top.manifest != nil && first.broken == nil {
 			return nil, fmt.Errorf("%s and %s are not from the same backup", first.path, top.path)
@@ -123,39 +123,39 @@ func OpenFor(path, pair string, vm *Owner) (*Backup, error) {
 // listNamedImages returns the images in a directory that have the names which colod gives, by VM.
 func listNamedImages(dir string) map[string][]string {
 	files, _ := os.ReadDir(dir) // what cannot be listed has none
-	byPair := map[string][]string{}
+	byVM := map[string][]string{}
 	for _, f := range files {
 		if found := imageNamed().FindStringSubmatch(f.Name()); found != nil {
-			byPair[found[1]] = append(byPair[found[1]], filepath.Join(dir, f.Name()))
+			byVM[found[1]] = append(byVM[found[1]], filepath.Join(dir, f.Name()))
 		}
 	}
-	return byPair
+	return byVM
 }
 
 // findImages returns the newest backup of a VM in a directory. Images without a manifest are found
 // by their names.
-func findImages(dir, pair string, vm *Owner) (choice, error) {
-	p, err := newPlace(dir, pair)
+func findImages(dir, vm string, owner *Owner) (choice, error) {
+	p, err := newPlace(dir, vm)
 	if err != nil {
 		return choice{}, err
 	}
-	newest, chosen, err := p.findNewest(vm)
-	byPair := listNamedImages(dir)
-	switch pairs := slices.Sorted(maps.Keys(byPair)); {
+	newest, chosen, err := p.findNewest(owner)
+	byVM := listNamedImages(dir)
+	switch vms := slices.Sorted(maps.Keys(byVM)); {
 	case err != nil:
 		return choice{}, err
-	case newest != nil && (byPair[pair] == nil || newest.manifest.Pair == pair && !mayBeNewer(byPair[pair][0], newest.manifest)):
+	case newest != nil && (byVM[vm] == nil || newest.manifest.VM == vm && !mayBeNewer(byVM[vm][0], newest.manifest)):
 		return chosen, nil
-	case byPair[pair] != nil:
-		return choice{images: byPair[pair]}, nil
-	case len(pairs) == 1:
-		return choice{images: byPair[pairs[0]]}, nil
-	case len(pairs) > 1:
-		return choice{}, fmt.Errorf("%s has backups of %q, and none of %s: name an image", dir, pairs, pair)
+	case byVM[vm] != nil:
+		return choice{images: byVM[vm]}, nil
+	case len(vms) == 1:
+		return choice{images: byVM[vms[0]]}, nil
+	case len(vms) > 1:
+		return choice{}, fmt.Errorf("%s has backups of %q, and none of %s: name an image", dir, vms, vm)
 	case len(chosen.unfinished) > 0:
 		return choice{}, fmt.Errorf("the only backup, %s, is not finished: wait for its end, or make another one", chosen.unfinished[0])
 	}
-	return choice{}, fmt.Errorf("%s has no backup of %s: name the image, or the directory with %[2]s-disk0.qcow2", dir, pair)
+	return choice{}, fmt.Errorf("%s has no backup of %s: name the image, or the directory with %[2]s-disk0.qcow2", dir, vm)
 }
 
 // mayBeNewer reports whether an image may be of a later backup than the one with that manifest.
@@ -171,7 +171,7 @@ func mayBeNewer(path string, than *manifest) bool {
 func findSiblings(one *layer) (paths []string, err error) {
 	m := one.manifest
 	for _, disk := range m.Disks {
-		path := filepath.Join(filepath.Dir(one.path), imageName(&api.BackupSnapshot{Pair: m.Pair}, api.BackupDisk{Disk: disk}))
+		path := filepath.Join(filepath.Dir(one.path), imageName(&api.BackupSnapshot{Pair: m.VM}, api.BackupDisk{Disk: disk}))
 		// Images are complete before the first one gets its name. A power cut may have come in
 		// between.
 		for _, try := range []string{one.path, path, part(path)} {

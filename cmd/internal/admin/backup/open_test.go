@@ -123,10 +123,10 @@ func TestDamage(t *testing.T) {
 	f, err := os.OpenFile(in("marked"), os.O_RDWR, 0)
 	must.OK(t, err)
 	must.OK(t, errors.Join(setMark(f, "disk 0 of web1"), f.Close()))
-	if b := restores(t, in("plain"), monday); b.Pair != "" || b.Disks[0].Disk != -1 || b.Disks[0].Verified {
+	if b := restores(t, in("plain"), monday); b.VM != "" || b.Disks[0].Disk != -1 || b.Disks[0].Verified {
 		t.Errorf("%+v, %+v", b, b.Disks[0])
 	}
-	if b := restores(t, in("marked"), tuesday); b.Pair != "web1" || b.Disks[0].Disk != 0 {
+	if b := restores(t, in("marked"), tuesday); b.VM != "web1" || b.Disks[0].Disk != 0 {
 		t.Errorf("%+v, %+v", b, b.Disks[0])
 	}
 
@@ -199,7 +199,7 @@ func fakeBackupOf(t *testing.T, dir string, at time.Time, series bool, vm *vmid.
 		f, err := os.Create(filepath.Join(dir, imageName(&api.BackupSnapshot{Pair: "web1"}, api.BackupDisk{Disk: disk})))
 		must.OK(t, err)
 		_, err = f.Write(emptyHeader())
-		m := &manifest{Format: 1, ID: id, Pair: "web1", Time: at, Series: series, Disk: disk, Disks: []int{0, 1}, VM: vm, Machine: machine}
+		m := &manifest{Format: 1, ID: id, VM: "web1", Time: at, Series: series, Disk: disk, Disks: []int{0, 1}, Identity: vm, Machine: machine}
 		must.OK(t, errors.Join(err, writeManifest(f, m), f.Close()))
 	}
 }

@@ -26,7 +26,7 @@ const (
 
 // Outcome is what colod backup --all has done with one VM.
 type Outcome struct {
-	Pair    string  `json:"pair"`
+	VM      string  `json:"pair"`
 	Result  *Result `json:"result,omitempty"`
 	Skipped string  `json:"skipped,omitempty"` // why
 	Error   string  `json:"error,omitempty"`
@@ -76,9 +76,9 @@ func (r *Runner) take(ctx context.Context, o Options) (*Result, error) {
 	r.Reporter.EndProgress()
 	switch {
 	case errors.Is(err, context.Canceled):
-		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.Pair)
+		return nil, fmt.Errorf("backup %s: interrupted; nothing is left of it", o.VM)
 	case err != nil:
-		return nil, client.MarkUnreachable(fmt.Errorf("backup %s: %w", o.Pair, err))
+		return nil, client.MarkUnreachable(fmt.Errorf("backup %s: %w", o.VM, err))
 	}
 	return res, nil
 }
@@ -111,7 +111,7 @@ func listLeftOut(own *api.NodeStatus, site *api.Overview) (all []Outcome) {
 		name := vm.Status.Pair
 		hasNoDisks := vm.Machine != nil && len(vm.Machine.Disks) == 0
 		if !hasNoDisks && !isUnused(vm.Status) && !slices.ContainsFunc(own.Pairs, func(p api.PairStatus) bool { return p.Pair == name }) {
-			all = append(all, Outcome{Pair: name, Error: fmt.Sprintf("backup %s: host %s is not a host of this VM: "+
+			all = append(all, Outcome{VM: name, Error: fmt.Sprintf("backup %s: host %s is not a host of this VM: "+
 				"back it up on one of its hosts, or first run colod host add %[2]s", name, own.Node)})
 		}
 	}
@@ -131,8 +131,8 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 	for end := time.Now().Add(backupPatience); len(pending) > 0; {
 		var again []api.PairStatus
 		for _, p := range pending {
-			o.Pair = p.Pair
-			if now, err := r.Daemon.FetchPairStatus(ctx, p.Pair); err == nil { // hours may have passed
+			o.VM = p.Pair
+			if now, err := r.Daemon.FetchVMStatus(ctx, p.Pair); err == nil { // hours may have passed
 				p = now.Pairs[0]
 			}
 			done, err := watchBackup(ctx, o, func(ctx context.Context, o Options) (Outcome, error) {
@@ -167,18 +167,18 @@ func (r *Runner) takeEach(ctx context.Context, pending []api.PairStatus, o Optio
 
 func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, skip func(api.PairStatus) string) (done Outcome, err error) {
 	if isUnused(p) {
-		return Outcome{Pair: p.Pair, Skipped: "it is shut down"}, nil
+		return Outcome{VM: p.Pair, Skipped: "it is shut down"}, nil
 	}
-	if done = (Outcome{Pair: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
+	if done = (Outcome{VM: p.Pair, Skipped: skip(p)}); done.Skipped != "" {
 		return done, nil
 	}
 	done.Result, err = r.take(ctx, o)
 	switch code := api.CodeOf(err); {
 	case code == api.CodeNoDisks:
-		return Outcome{Pair: p.Pair, Skipped: "it has no disks"}, nil
+		return Outcome{VM: p.Pair, Skipped: "it has no disks"}, nil
 	case code == api.CodeTemporary && r.isStoppedElsewhere(ctx, p.Pair):
 		// That host is off, which is not worth hours of attempts.
-		return Outcome{Pair: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the host that ran it last does not offer its disks (%v)", err)}, nil
+		return Outcome{VM: p.Pair, Skipped: fmt.Sprintf("it is shut down, and the host that ran it last does not offer its disks (%v)", err)}, nil
 	case err == nil && done.Result.unchanged:
 		done.Skipped = "it is shut down, and has not changed since its backup " + filepath.Dir(done.Result.Files[0].Path)
 	}
@@ -186,7 +186,7 @@ func (r *Runner) takeIfDue(ctx context.Context, p api.PairStatus, o Options, ski
 }
 
 func (r *Runner) isStoppedElsewhere(ctx context.Context, name string) bool {
-	st, err := r.Daemon.FetchPairStatus(ctx, name)
+	st, err := r.Daemon.FetchVMStatus(ctx, name)
 	return err == nil && st.Pairs[0].StoppedOn != "" && st.Pairs[0].StoppedOn != st.Node
 }
 
@@ -204,7 +204,7 @@ func (r *Runner) report(ctx context.Context, o Options, res *Result, failure err
 	} else {
 		outcome.Path = res.Files[0].Path
 	}
-	if err := r.Daemon.NewClient().ReportBackup(ctx, o.Pair, outcome); err != nil && failure != nil {
+	if err := r.Daemon.NewClient().ReportBackup(ctx, o.VM, outcome); err != nil && failure != nil {
 		r.Reporter.Warn("no message is sent about this failure: " + err.Error())
 	}
 }
@@ -223,5 +223,5 @@ func (r *Runner) note(ctx context.Context, o Options, res *Result, failure error
 			n.Pruned = append(n.Pruned, makeAbsolute(dir))
 		}
 	}
-	_ = r.Daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(o.Pair)+"/backup/note", n, &struct{}{})
+	_ = r.Daemon.Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(o.VM)+"/backup/note", n, &struct{}{})
 }

@@ -38,7 +38,7 @@ func TestCodeOfRefusal(t *testing.T) {
 			}
 		})}}
 		srv.Start()
-		_, err = Take(t.Context(), api.NewClient(socket), Options{Pair: "g", To: filepath.Join(t.TempDir(), "g.qcow2")})
+		_, err = Take(t.Context(), api.NewClient(socket), Options{VM: "g", To: filepath.Join(t.TempDir(), "g.qcow2")})
 		srv.Close()
 		if got := api.CodeOf(err); err == nil || got != c.want {
 			t.Errorf("%d %s: code %q of %v, want %q", c.status, c.body, got, err, c.want)
@@ -52,7 +52,7 @@ func TestWatchBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, mounted := time.Now(), make(chan struct{})
 		defer close(mounted)
-		_, err := watchBackup(t.Context(), Options{Pair: "g"}, func(_ context.Context, o Options) (Outcome, error) {
+		_, err := watchBackup(t.Context(), Options{VM: "g"}, func(_ context.Context, o Options) (Outcome, error) {
 			for range 10 {
 				time.Sleep(backupStall / 2)
 				o.Progress("", api.BackupProgress{})

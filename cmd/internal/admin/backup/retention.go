@@ -108,13 +108,13 @@ func pruneSeries(newest string, vm Owner, keep int, stateDir string) (deleted []
 // pruneBefore deletes what exceeds o.Keep before a backup, which may need the space. The new backup
 // may fail, so the newest one whose checksums are right stays too. Without one, nothing is deleted.
 func (o *Options) pruneBefore(ctx context.Context, series string) (deleted []string, err error) {
-	all := listRotating(series, o.vm)
+	all := listRotating(series, o.owner)
 	excess := listExcess(all, o.Keep)
 	if len(excess) == 0 || o.ConfigErr != nil {
 		return nil, nil
 	}
 	for _, m := range slices.Backward(all) {
-		b, err := Open(m.images[0], o.Pair)
+		b, err := Open(m.images[0], o.VM)
 		if err == nil {
 			err = b.Check(ctx, func(d *Disk, done int64) {
 				if o.Progress != nil {

@@ -117,7 +117,7 @@ func checkHeaders(dir string) error {
 
 // openSeries returns the directory of vm's series in root, which must exist: it may be on a file
 // system that is not mounted.
-func openSeries(root, pair string) (string, error) {
+func openSeries(root, vm string) (string, error) {
 	switch st, err := os.Stat(root); {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("the directory %s does not exist: make it, or mount its file system", root)
@@ -126,7 +126,7 @@ func openSeries(root, pair string) (string, error) {
 	case !st.IsDir():
 		return "", fmt.Errorf("%s is no directory", root)
 	}
-	series := filepath.Join(root, pair)
+	series := filepath.Join(root, vm)
 	if err := os.Mkdir(series, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}

@@ -124,11 +124,11 @@ func TestSweepLeavesCompleteBackups(t *testing.T) {
 
 func TestLastGoodBackupStays(t *testing.T) {
 	monday, _, _ := days()
-	series, o := t.TempDir(), Options{Pair: "web1", Keep: 1, vm: Owner{Identity: newVM("ours")}, StateDir: t.TempDir()}
+	series, o := t.TempDir(), Options{VM: "web1", Keep: 1, owner: Owner{Identity: newVM("ours")}, StateDir: t.TempDir()}
 	var dirs []string
 	for day := range 3 {
 		at := time.Now().AddDate(0, 0, day)
-		dir, err := addMember(series, o.vm, at)
+		dir, err := addMember(series, o.owner, at)
 		must.OK(t, err)
 		if dirs = append(dirs, dir); day > 0 {
 			fakeBackup(t, dir, at, true) // its checksums are wrong

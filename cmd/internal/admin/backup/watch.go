@@ -43,5 +43,5 @@ func watchBackup(ctx context.Context, o Options, take func(context.Context, Opti
 	case <-ended:
 	case <-time.After(backupCleanup):
 	}
-	return Outcome{Pair: o.Pair}, fmt.Errorf("backup %s: no progress for an hour: check the storage of %s, and the VM's disks", o.Pair, o.To)
+	return Outcome{VM: o.VM}, fmt.Errorf("backup %s: no progress for an hour: check the storage of %s, and the VM's disks", o.VM, o.To)
 }

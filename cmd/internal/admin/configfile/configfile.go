@@ -24,7 +24,7 @@ import (
 type Change struct {
 	File     string           `json:"file"`
 	Host     string           `json:"node"`
-	Pair     string           `json:"pair"`
+	VM       string           `json:"pair"`
 	Changed  bool             `json:"changed"`
 	Backup   string           `json:"backup,omitempty"`
 	Findings []doctor.Finding `json:"findings,omitempty"` // of this host, with --check
@@ -34,10 +34,10 @@ type Change struct {
 // RunDoctor checks this host. Tests replace it.
 var RunDoctor = doctor.Run
 
-// AddPair appends entry to the VMs in a configuration file. With check it changes nothing, and
+// AddVM appends entry to the VMs in a configuration file. With check it changes nothing, and
 // reports whether this host can run the VM. If the file has a VM named replace, that VM is removed
 // first; it must have the same hosts.
-func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Change, error) {
+func AddVM(ctx context.Context, file, entry, replace string, check bool) (*Change, error) {
 	if !check {
 		unlock, err := atomicfile.Lock(file)
 		if err != nil {
@@ -88,7 +88,7 @@ func AddPair(ctx context.Context, file, entry, replace string, check bool) (*Cha
 	if at := slices.IndexFunc(problems, func(p preflight.Problem) bool { return p.ByQEMU }); at >= 0 {
 		return nil, config.Problems{{File: "the entry", Key: problems[at].Key, What: problems[at].What, Cure: problems[at].Cure}}
 	}
-	change := &Change{File: file, Host: was.Node, Pair: p.Name}
+	change := &Change{File: file, Host: was.Node, VM: p.Name}
 	if !check {
 		change.Changed = true
 		if change.Backup, err = replaceFile(file, text); err == nil && slices.Contains(left, p.Name) {
@@ -173,8 +173,8 @@ func SaveSettings(file string) (change *Change, saved []string, err error) {
 	return change, saved, errors.Join(err, unsaved)
 }
 
-// RemovePair removes the named VM from a configuration file.
-func RemovePair(file, name string) (*Change, error) {
+// RemoveVM removes the named VM from a configuration file.
+func RemoveVM(file, name string) (*Change, error) {
 	unlock, err := atomicfile.Lock(file)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -188,7 +188,7 @@ func RemovePair(file, name string) (*Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	change := &Change{File: file, Pair: name, Changed: true}
+	change := &Change{File: file, VM: name, Changed: true}
 	change.Backup, err = replaceFile(file, text)
 	if cfg, err := config.LoadToExtend(file); err == nil {
 		change.Host = cfg.Node

@@ -36,12 +36,12 @@ arbiter: {etcd: {endpoints: ["https://198.51.100.11:2379"]}}
 	var wg sync.WaitGroup
 	for n := range changes {
 		wg.Go(func() {
-			if _, err := AddPair(t.Context(), file, entry(10+n), "", false); err != nil {
+			if _, err := AddVM(t.Context(), file, entry(10+n), "", false); err != nil {
 				t.Error(err)
 			}
 		})
 		wg.Go(func() {
-			if _, err := RemovePair(file, fmt.Sprint("guest", n+1)); err != nil {
+			if _, err := RemoveVM(file, fmt.Sprint("guest", n+1)); err != nil {
 				t.Error(err)
 			}
 		})

@@ -340,18 +340,18 @@ func cdroms(add adder, p *config.Pair) {
 }
 
 // bridge looks at what keeps a VM's frames from its clients on a bridge of the host.
-func bridge(add adder, pair, name string) {
+func bridge(add adder, vm, name string) {
 	firewall(add, name)
 	if err := netfilter.Carrier(name); err != nil {
-		add("bridge", Bad, "check the cable, the switch's port, and that the network card is up (`ip link set NAME up`)", "VM %s: clients cannot reach the VM: %v", pair, err)
+		add("bridge", Bad, "check the cable, the switch's port, and that the network card is up (`ip link set NAME up`)", "VM %s: clients cannot reach the VM: %v", vm, err)
 	}
 	delay, err := netfilter.PortDelay(name)
 	switch {
 	case err != nil:
-		add("bridge", Note, "", "VM %s: colod cannot find out whether %s runs STP: %v", pair, name, err)
+		add("bridge", Note, "", "VM %s: colod cannot find out whether %s runs STP: %v", vm, name, err)
 	case delay > 0:
 		add("bridge", Note, fmt.Sprintf("if no loop is possible there, switch STP off: `ip link set %s type bridge stp_state 0`, and in netplan `parameters: {stp: false}` or in NetworkManager `bridge.stp no`", name),
-			"VM %s: %s runs STP, so a VM has no network in the first %v after the host's start", pair, name, delay)
+			"VM %s: %s runs STP, so a VM has no network in the first %v after the host's start", vm, name, delay)
 	}
 }
 

@@ -7,11 +7,11 @@ import (
 
 // freeSpace notes file systems that the images are about to fill.
 func freeSpace(add adder, c *config.Config) {
-	var pairs []*config.Pair
+	var vms []*config.Pair
 	for i := range c.Pairs {
-		pairs = append(pairs, &c.Pairs[i])
+		vms = append(vms, &c.Pairs[i])
 	}
-	if err := diskspace.Check(c.StateDir, config.ListOwnImages(pairs)); err != nil {
+	if err := diskspace.Check(c.StateDir, config.ListOwnImages(vms)); err != nil {
 		add("storage", Note, "free some space: a VM is paused when no host has space for it", "%v", err)
 	}
 }

@@ -78,9 +78,9 @@ func TestProofInterrupted(t *testing.T) {
 	}
 }
 
-// TestProofWithoutPairs: a host is tried before it has its first VM, with the QEMU that VMs
+// TestProofWithoutVMs: a host is tried before it has its first VM, with the QEMU that VMs
 // will get.
-func TestProofWithoutPairs(t *testing.T) {
+func TestProofWithoutVMs(t *testing.T) {
 	qemutest.UseBuild(t, qemutest.NoReplication)
 	cfg := parse(t, t.TempDir(), "", "")
 	cfg.Pairs, cfg.Spare.Bridge = nil, "nobridge0"

@@ -13,7 +13,7 @@ import (
 func TestReboot(t *testing.T) {
 	alone := api.PairStatus{Pair: "g", Reason: "host b does not answer", EndsWithHost: true}
 	for _, c := range []struct {
-		pairs []api.PairStatus
+		vms   []api.PairStatus
 		units []string
 		want  []string
 	}{
@@ -34,9 +34,9 @@ func TestReboot(t *testing.T) {
 				t.Errorf("%s has the cure %q", fmt.Sprintf(format, a...), cure)
 			}
 			got = append(got, line)
-		}, &api.NodeStatus{Pairs: c.pairs}, c.units)
+		}, &api.NodeStatus{Pairs: c.vms}, c.units)
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%+v, units %q: %q, want %q", c.pairs, c.units, got, c.want)
+			t.Errorf("%+v, units %q: %q, want %q", c.vms, c.units, got, c.want)
 		}
 	}
 }

@@ -52,12 +52,12 @@ func (j *Job) Check(ctx context.Context) (err error) {
 		return err
 	}
 	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == name }) {
-		if _, err := j.Options.Daemon.FetchPairStatus(ctx, name); err == nil {
+		if _, err := j.Options.Daemon.FetchVMStatus(ctx, name); err == nil {
 			return fmt.Errorf("colod already has a VM %s: see colod status %[1]s. For a second VM, %[2]s", name, from.adviseOtherName())
 		}
 		return fmt.Errorf("%s describes a VM %s, which colod does not know yet: 'colod reload' starts it, and 'colod config remove %[2]s' takes it out", j.Options.Config, name)
 	}
-	for _, p := range j.Pairs {
+	for _, p := range j.VMs {
 		if r := p.Record; p.Name == name && r.Exists() && !r.Ended && r.Primary != self.Name {
 			return exitcode.UsageError(fmt.Errorf("there is already a VM %s, whose primary is host %s: %s", name, r.Primary, from.adviseOtherName()))
 		}
@@ -112,7 +112,7 @@ func (j *Job) checkOtherHost(self, other *api.ClusterNode) {
 // estimates the downtime.
 func (j *Job) checkHosts(ctx context.Context, there *api.SiteHost) error {
 	bare, _, _ := strings.Cut(j.Entry, "    cdroms:\n") // the CD images are not copied yet
-	here, err := configfile.AddPair(ctx, j.Options.Config, bare, "", true)
+	here, err := configfile.AddVM(ctx, j.Options.Config, bare, "", true)
 	if err != nil {
 		return err
 	}

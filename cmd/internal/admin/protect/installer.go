@@ -34,7 +34,7 @@ type Installer struct {
 	Name  string          // the VM's name
 	Entry string          // the VM's entry, as an item of the list pairs of colod.yaml
 	Other string          // the host that gets the secondary; set by FindHosts
-	Pairs []registry.Pair // of the whole cluster; set by FindHosts
+	VMs   []registry.Pair // of the whole cluster; set by FindHosts
 
 	undo    []func(context.Context) error
 	isSent  bool      // this host may have got the entry
@@ -66,7 +66,7 @@ func (in *Installer) FindHosts(ctx context.Context) (self, other *api.ClusterNod
 	if err != nil {
 		return nil, nil, err
 	}
-	in.Pairs = cl.Pairs
+	in.VMs = cl.Pairs
 	var names []string
 	for i := range cl.Nodes {
 		n := &cl.Nodes[i]
@@ -206,9 +206,9 @@ func (in *Installer) AddHere(ctx context.Context) error {
 	return in.applyEntry(ctx, api.SiteChange{Here: true})
 }
 
-// FetchPair returns the status of the new VM. It fails if the daemon does not know the VM.
-func (in *Installer) FetchPair(ctx context.Context) (*api.PairStatus, error) {
-	st, err := in.Options.Daemon.FetchPairStatus(ctx, in.Name)
+// FetchVM returns the status of the new VM. It fails if the daemon does not know the VM.
+func (in *Installer) FetchVM(ctx context.Context) (*api.PairStatus, error) {
+	st, err := in.Options.Daemon.FetchVMStatus(ctx, in.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -221,7 +221,7 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 	var last, refusal error
 	asked := 0
 	for end := time.Now().Add(startTimeout); time.Now().Before(end); {
-		p, err := in.FetchPair(ctx)
+		p, err := in.FetchVM(ctx)
 		switch {
 		case err != nil:
 			last = err
@@ -250,7 +250,7 @@ func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
 				return last
 			}
 			// The notes of a deleted one are about other files than the new images.
-			isNamesake := refusal != nil && slices.ContainsFunc(in.Pairs, func(known registry.Pair) bool {
+			isNamesake := refusal != nil && slices.ContainsFunc(in.VMs, func(known registry.Pair) bool {
 				return known.Name == in.Name && pair.IsDeleted(known.Record) && known.Record.Generation == p.Generation
 			})
 			if _, refusal = in.Options.Daemon.NewClient().Do(ctx, in.Name, pair.OpStart, api.OpRequest{On: true, Force: isNamesake}); refusal != nil {

@@ -240,7 +240,7 @@ func (j *Job) undoAddHere(ctx context.Context) error {
 	if err := j.TakeBack(ctx); err != nil {
 		return fmt.Errorf("%w: %w", ErrGuestRuns, err) // colod may still start it
 	}
-	if p, _ := j.FetchPair(ctx); p == nil && !j.hasGuestRun(ctx) {
+	if p, _ := j.FetchVM(ctx); p == nil && !j.hasGuestRun(ctx) {
 		return nil
 	}
 	return errors.Join(ErrGuestRuns, j.AddHere(ctx)) // it has started meanwhile
@@ -248,7 +248,7 @@ func (j *Job) undoAddHere(ctx context.Context) error {
 
 // hasGuestRun reports whether the VM may have used the copies.
 func (j *Job) hasGuestRun(ctx context.Context) bool {
-	if p, _ := j.FetchPair(ctx); p != nil && p.VM != nil {
+	if p, _ := j.FetchVM(ctx); p != nil && p.VM != nil {
 		return true
 	}
 	for _, d := range j.Machine.Disks {

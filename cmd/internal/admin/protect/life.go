@@ -44,7 +44,7 @@ func (e *SwitchedOffError) Error() string {
 // CheckOn returns a [SwitchedOffError] if the new VM has ended. The end of an earlier VM with the
 // same name is in an older record.
 func (in *Installer) CheckOn(p *api.PairStatus) error {
-	isEarlierEnd := slices.ContainsFunc(in.Pairs, func(known registry.Pair) bool {
+	isEarlierEnd := slices.ContainsFunc(in.VMs, func(known registry.Pair) bool {
 		return known.Name == in.Name && known.Record.Generation >= p.Generation
 	})
 	if p.Ended != verdict.Stopped || p.StartsAfter != "" || isEarlierEnd {

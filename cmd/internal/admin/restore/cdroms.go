@@ -14,9 +14,9 @@ import (
 
 // checkCDPlace leaves the CD images in the backup unused if the hosts would refuse their directory.
 // They accept disks in more directories than CD images.
-func (n *newPair) checkCDPlace(cfg *config.Config) {
-	with := *n.pair
-	with.CDROMs = []string{vmfiles.NameOwnCD(filepath.Join(n.o.To, n.Pair+".qcow2"), 0)}
+func (n *newVM) checkCDPlace(cfg *config.Config) {
+	with := *n.vmConfig
+	with.CDROMs = []string{vmfiles.NameOwnCD(filepath.Join(n.o.To, n.VM+".qcow2"), 0)}
 	if err := cfg.MakeOwn(&with); err != nil && len(n.cds) > 0 {
 		n.note("the CD images in the backup are not restored: %v", err)
 		n.cds = nil
@@ -25,15 +25,15 @@ func (n *newPair) checkCDPlace(cfg *config.Config) {
 
 // placeCDs makes the CD images in the backup the VM's own, with paths that begin with name. It
 // returns the VM's other CD images.
-func (n *newPair) placeCDs(name string) (others []string) {
+func (n *newVM) placeCDs(name string) (others []string) {
 	placed := map[string][]byte{}
-	for i, path := range n.pair.CDROMs {
+	for i, path := range n.vmConfig.CDROMs {
 		if len(n.cds[path]) == 0 {
 			others = append(others, path)
 			continue
 		}
-		n.pair.CDROMs[i] = vmfiles.NameOwnCD(filepath.Join(n.o.To, name+".qcow2"), i)
-		placed[n.pair.CDROMs[i]] = n.cds[path]
+		n.vmConfig.CDROMs[i] = vmfiles.NameOwnCD(filepath.Join(n.o.To, name+".qcow2"), i)
+		placed[n.vmConfig.CDROMs[i]] = n.cds[path]
 	}
 	n.cds = placed
 	return others

@@ -26,7 +26,7 @@ import (
 
 // Clone is what colod clone answers with --json.
 type Clone struct {
-	Pair   string    `json:"pair"`
+	VM     string    `json:"pair"`
 	Source string    `json:"source"`
 	Time   time.Time `json:"time"`   // of the disks' content
 	Config string    `json:"config"` // the entry, as in colod.yaml
@@ -36,7 +36,7 @@ type Clone struct {
 // Clone makes the job's VM from the present state of the VM source. It calls neither ConfirmPlan nor
 // ShowOutcome.
 func (r *Job) Clone(ctx context.Context, source string) (*Clone, error) {
-	n := &newPair{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}, isClone: true}
+	n := &newVM{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}, isClone: true}
 	if err := n.checkCloneNames(ctx, source); err != nil {
 		return nil, unchanged(err)
 	}
@@ -58,26 +58,26 @@ func (r *Job) Clone(ctx context.Context, source string) (*Clone, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = n.hosts.AwaitGuest(ctx, time.Time{}); err == nil && n.pair.AutoProtect {
+	if err = n.hosts.AwaitGuest(ctx, time.Time{}); err == nil && n.vmConfig.AutoProtect {
 		err = r.user.AwaitProtection(ctx, n.hosts)
 	}
 	if ctx.Err() != nil {
 		err = exitcode.ErrInterrupted
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w; the clone's disks are complete: colod status %s shows it, and colod delete %[2]s --disks removes it", err, r.Pair)
+		return nil, fmt.Errorf("%w; the clone's disks are complete: colod status %s shows it, and colod delete %[2]s --disks removes it", err, r.VM)
 	}
-	return &Clone{Pair: r.Pair, Source: source, Time: r.Backup.Time, Config: r.Config, Notes: r.Notes}, nil
+	return &Clone{VM: r.VM, Source: source, Time: r.Backup.Time, Config: r.Config, Notes: r.Notes}, nil
 }
 
 // checkCloneNames finds the usual mistakes before the original's file systems are frozen.
-func (n *newPair) checkCloneNames(ctx context.Context, source string) error {
-	if _, err := n.o.Daemon.FindPairStatus(ctx, source); err != nil {
+func (n *newVM) checkCloneNames(ctx context.Context, source string) error {
+	if _, err := n.o.Daemon.FindVMStatus(ctx, source); err != nil {
 		return err
 	}
-	switch _, err := n.o.Daemon.FindPairStatus(ctx, n.Pair); {
+	switch _, err := n.o.Daemon.FindVMStatus(ctx, n.VM); {
 	case err == nil:
-		return exitcode.UsageError(fmt.Errorf("there is a VM %s already: choose another name", n.Pair))
+		return exitcode.UsageError(fmt.Errorf("there is a VM %s already: choose another name", n.VM))
 	case !errors.As(err, new(client.UnknownVMError)):
 		return err
 	}
@@ -86,15 +86,15 @@ func (n *newPair) checkCloneNames(ctx context.Context, source string) error {
 }
 
 // prepareClone makes the clone's entry, has both hosts try it, and notes what is left to do.
-func (n *newPair) prepareClone(ctx context.Context) error {
-	original, err := config.CheckPair("the description of "+n.Backup.Pair, []byte(n.Backup.Machine.Config))
+func (n *newVM) prepareClone(ctx context.Context) error {
+	original, err := config.CheckPair("the description of "+n.Backup.VM, []byte(n.Backup.Machine.Config))
 	if err != nil {
 		return err
 	}
 	if err := n.describe(ctx); err != nil {
 		return err
 	}
-	note, err := explainCloneNetwork(original, n.pair, n.Backup.Machine.CDROMs)
+	note, err := explainCloneNetwork(original, n.vmConfig, n.Backup.Machine.CDROMs)
 	if err != nil {
 		return err
 	}

@@ -14,14 +14,14 @@ import (
 )
 
 // placeCards gives the network cards bridges and free taps of these hosts.
-func (n *newPair) placeCards(cfg *config.Config) error {
+func (n *newVM) placeCards(cfg *config.Config) error {
 	var taps []string
 	for i := range cfg.Pairs {
 		for _, card := range cfg.Pairs[i].Cards() {
 			taps = append(taps, card.Tap)
 		}
 	}
-	cards, bridges := n.pair.Cards(), strings.Split(n.o.Bridge, ",")
+	cards, bridges := n.vmConfig.Cards(), strings.Split(n.o.Bridge, ",")
 	if n.o.Bridge != "" && len(bridges) != len(cards) {
 		return exitcode.UsageError(fmt.Errorf("--bridge %s: the VM has %d network cards; name one bridge for each", n.o.Bridge, len(cards)))
 	}
@@ -55,7 +55,7 @@ func (n *newPair) placeCards(cfg *config.Config) error {
 			cards[i].MAC = hardware.MakeMAC().String()
 		}
 	}
-	n.pair.Network = cards[0]
+	n.vmConfig.Network = cards[0]
 	return nil
 }
 
@@ -75,13 +75,13 @@ func findHolder(cfg *config.Config, cards []config.Network) string {
 
 // isRenamed reports whether the backup is of a VM with another name. That VM may still run, also at
 // a site of which these hosts know nothing.
-func (r *Job) isRenamed() bool { return r.Backup.Pair != "" && r.Backup.Pair != r.Pair }
+func (r *Job) isRenamed() bool { return r.Backup.VM != "" && r.Backup.VM != r.VM }
 
 // siteHasOriginal reports whether any host has the backup's VM under another name than the restored
 // one.
-func (n *newPair) siteHasOriginal() bool {
-	return n.isRenamed() && slices.ContainsFunc(n.hosts.Pairs, func(p registry.Pair) bool {
-		return p.Name == n.Backup.Pair && p.Record.Exists() && !pair.IsDeleted(p.Record)
+func (n *newVM) siteHasOriginal() bool {
+	return n.isRenamed() && slices.ContainsFunc(n.hosts.VMs, func(p registry.Pair) bool {
+		return p.Name == n.Backup.VM && p.Record.Exists() && !pair.IsDeleted(p.Record)
 	})
 }
 
@@ -105,19 +105,19 @@ func explainNewMACs(cfg *config.Config, cards []config.Network, isOriginalHere b
 }
 
 // explainNetwork is the part of the plan about the network cards.
-func (n *newPair) explainNetwork() string {
+func (n *newVM) explainNetwork() string {
 	var text string
 	switch {
 	case n.whyNewMACs != "":
 		text = "The VM gets new MAC addresses, because " + n.whyNewMACs + ". A system that binds its network settings to a MAC address then has no network.\n"
-	case n.isBeside || isCutOff(n.pair.Cards()):
+	case n.isBeside || isCutOff(n.vmConfig.Cards()):
 		text = "The VM keeps its MAC addresses, so its network settings work as in the original.\n"
 	default:
 		return "The VM has its old MAC address: make sure that it no longer runs anywhere else.\n"
 	}
-	if !isCutOff(n.pair.Cards()) {
+	if !isCutOff(n.vmConfig.Cards()) {
 		return text + "Its disks have any fixed IP address of the original, so its bridge must not lead to the original's network.\n"
 	}
 	return text + fmt.Sprintf("It is on the bridge %s, which leads nowhere, so that it cannot disturb the original. Use colod console %s, "+
-		"or log in as \"Beside the original\" in docs/backups.md shows. --bridge names another bridge.\n", hardware.TestBridge, n.Pair)
+		"or log in as \"Beside the original\" in docs/backups.md shows. --bridge names another bridge.\n", hardware.TestBridge, n.VM)
 }

@@ -27,12 +27,12 @@ import (
 
 // This file restores a backup as a new VM, on hosts that do not have that VM.
 
-// newPair is a VM that is restored on hosts that do not have it. It shares the steps with colod
+// newVM is a VM that is restored on hosts that do not have it. It shares the steps with colod
 // protect that concern the two hosts.
-type newPair struct {
+type newVM struct {
 	*Job
 	hosts    *protect.Installer
-	pair     *config.Pair
+	vmConfig *config.Pair
 	there    *api.SiteHost // the other host's trial
 	isBeside bool          // the original is still there
 	isClone  bool          // see clone.go
@@ -45,7 +45,7 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	if r.Backup.Machine == nil {
 		return r.restoreBare(ctx)
 	}
-	n := &newPair{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}, cds: r.Backup.Machine.CDROMs}
+	n := &newVM{Job: r, hosts: &protect.Installer{Options: &r.o.Options, Reporter: r.user}, cds: r.Backup.Machine.CDROMs}
 	unfit := n.describe(ctx)
 	if unfit != nil && !r.o.Check { // a check is to tell of the backup in any case
 		return unchanged(unfit)
@@ -59,7 +59,7 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	if unfit != nil {
 		return r.refuseChecked(unfit)
 	}
-	plan := fmt.Sprintf("%s is made on this host and on host %s:\n\n%s\n", r.Pair, n.hosts.Other, r.Config)
+	plan := fmt.Sprintf("%s is made on this host and on host %s:\n\n%s\n", r.VM, n.hosts.Other, r.Config)
 	if n.hosts.NeedsRestart() {
 		plan += "colod is restarted for the directory of the images: other VMs keep running, and are unprotected until they are copied again.\n"
 	}
@@ -76,8 +76,8 @@ func (r *Job) restoreNew(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("the VM is restored, but does not run yet; see colod status: %w", err)
 	}
-	if !n.pair.AutoProtect {
-		return r.finish("restored; colod protect " + r.Pair + " protects it")
+	if !n.vmConfig.AutoProtect {
+		return r.finish("restored; colod protect " + r.VM + " protects it")
 	}
 	if err := r.user.AwaitProtection(ctx, n.hosts); err != nil {
 		return fmt.Errorf("the VM is restored and runs: %w", err)
@@ -87,7 +87,7 @@ func (r *Job) restoreNew(ctx context.Context) error {
 
 // restoreBare makes a VM from a backup that has only disks, as colod protect does from any image.
 func (r *Job) restoreBare(ctx context.Context) error {
-	r.note("this host has no VM %s, and the backup has no description, so the VM gets default settings and a new MAC address", r.Pair)
+	r.note("this host has no VM %s, and the backup has no description, so the VM gets default settings and a new MAC address", r.VM)
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (r *Job) restoreBare(ctx context.Context) error {
 		return r.user.ConfirmPlan(ctx, "")
 	}
 	o := r.o.Options
-	o.Name, o.Format = r.Pair, "qcow2"
+	o.Name, o.Format = r.VM, "qcow2"
 	for _, d := range r.Backup.Disks[1:] {
 		o.Disks = append(o.Disks, d.Path)
 	}
@@ -104,28 +104,28 @@ func (r *Job) restoreBare(ctx context.Context) error {
 
 // describe makes the VM's entry for these hosts. What the VM sees stays as in the backup,
 // except for its generation ID.
-func (n *newPair) describe(ctx context.Context) (err error) {
-	if n.pair, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
+func (n *newVM) describe(ctx context.Context) (err error) {
+	if n.vmConfig, err = config.CheckPair("the description in the backup", []byte(n.Backup.Machine.Config)); err != nil {
 		return err
 	}
 	cfg, err := site.LoadConfig(n.o.Config)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.Pair }) {
+	if slices.ContainsFunc(cfg.Pairs, func(p config.Pair) bool { return p.Name == n.VM }) {
 		return fmt.Errorf("%s has the VM, but colod does not know it yet: colod reload starts its VM", n.o.Config)
 	}
 	self, other, err := n.hosts.FindHosts(ctx)
 	if err != nil {
 		return err
 	}
-	for _, known := range n.hosts.Pairs {
-		if err := refuseLiving(known, n.Pair, self.Name); err != nil {
+	for _, known := range n.hosts.VMs {
+		if err := refuseLiving(known, n.VM, self.Name); err != nil {
 			return err
 		}
 	}
-	p := n.pair
-	p.Name, p.Nodes, p.Description = n.Pair, nil, n.Backup.Machine.Description
+	p := n.vmConfig
+	p.Name, p.Nodes, p.Description = n.VM, nil, n.Backup.Machine.Description
 	renewGenerationID(p)
 	if n.isClone {
 		p.VM.Args = renewUUID(p.VM.Args)
@@ -165,8 +165,8 @@ func renewGenerationID(p *config.Pair) {
 // guardEntry holds the description to the rules for all that a host gets from elsewhere. Whoever
 // can write to the backups must not choose a program or a file of the hosts, so --force does not
 // skip it.
-func (n *newPair) guardEntry(cfg *config.Config) error {
-	p := n.pair
+func (n *newVM) guardEntry(cfg *config.Config) error {
+	p := n.vmConfig
 	if own := cfg.OwnQEMU(); p.VM.QEMU != own {
 		n.note("the VM runs with %s, not with %s", own, p.VM.QEMU)
 	}
@@ -220,8 +220,8 @@ func refuseLiving(p registry.Pair, name, self string) error {
 }
 
 // placeImages gives the disks and the UEFI variables paths that begin with name.
-func (n *newPair) placeImages(name string) error {
-	p, stem := n.pair, filepath.Join(n.o.To, name)
+func (n *newVM) placeImages(name string) error {
+	p, stem := n.vmConfig, filepath.Join(n.o.To, name)
 	for i := range p.Disks {
 		d := &p.Disks[i]
 		at := slices.IndexFunc(n.Backup.Disks, func(b *backup.Disk) bool { return b.Disk == i })
@@ -246,8 +246,8 @@ func (n *newPair) placeImages(name string) error {
 }
 
 // findFiles looks for the files that are in no backup.
-func (n *newPair) findFiles() error {
-	p := n.pair
+func (n *newVM) findFiles() error {
+	p := n.vmConfig
 	needed := []string{p.VM.Kernel, p.VM.Initrd}
 	for i, d := range p.Disks {
 		if !slices.ContainsFunc(n.Backup.Disks, func(b *backup.Disk) bool { return b.Disk == i }) {
@@ -273,8 +273,8 @@ func (n *newPair) findFiles() error {
 }
 
 // checkHosts asks both hosts whether they can run the VM.
-func (n *newPair) checkHosts(ctx context.Context) error {
-	here, err := configfile.AddPair(ctx, n.o.Config, n.Config, "", true)
+func (n *newVM) checkHosts(ctx context.Context) error {
+	here, err := configfile.AddVM(ctx, n.o.Config, n.Config, "", true)
 	if err != nil {
 		return err
 	}
@@ -297,7 +297,7 @@ func (n *newPair) checkHosts(ctx context.Context) error {
 // install writes the VM's files, and then gives both hosts its entry. This host's entry is the last
 // step: until then no VM has used anything, and all is taken back after a failure. After a power
 // cut the command can be repeated.
-func (n *newPair) install(ctx context.Context) (err error) {
+func (n *newVM) install(ctx context.Context) (err error) {
 	var parts []*os.File
 	mayRun := false
 	defer func() {
@@ -325,13 +325,13 @@ func (n *newPair) install(ctx context.Context) (err error) {
 	}
 	for _, d := range n.Backup.Disks {
 		show := n.progress("copying")
-		err := write(n.pair.Disks[d.Disk].Path, func(f *os.File) error { return d.Unpack(ctx, f, func(done int64) { show(d, done) }) })
+		err := write(n.vmConfig.Disks[d.Disk].Path, func(f *os.File) error { return d.Unpack(ctx, f, func(done int64) { show(d, done) }) })
 		if n.user.EndCopy(); err != nil {
 			return err
 		}
 	}
-	if variables := n.Backup.Machine.Variables; n.pair.VM.UEFI() && len(variables) > 0 {
-		if err := write(n.pair.VM.NVRAM, func(f *os.File) error { _, err := f.Write(variables); return err }); err != nil {
+	if variables := n.Backup.Machine.Variables; n.vmConfig.VM.UEFI() && len(variables) > 0 {
+		if err := write(n.vmConfig.VM.NVRAM, func(f *os.File) error { _, err := f.Write(variables); return err }); err != nil {
 			return err
 		}
 	}

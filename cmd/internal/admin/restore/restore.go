@@ -30,7 +30,7 @@ type Options struct {
 
 // Result is what colod restore answers with --json.
 type Result struct {
-	Pair     string         `json:"pair"`
+	VM       string         `json:"pair"`
 	Backup   *backup.Backup `json:"backup"`
 	Notes    []string       `json:"notes"`
 	New      bool           `json:"new"`                // this host did not have the VM
@@ -65,7 +65,7 @@ type Job struct {
 
 // NewJob returns a job for the VM with that name. It has not looked at anything yet.
 func NewJob(name string, o Options, user User) *Job {
-	return &Job{Pair: name, Notes: []string{}, o: o, user: user}
+	return &Job{VM: name, Notes: []string{}, o: o, user: user}
 }
 
 // unchanged is the error of a restore that has ended before it changed anything.
@@ -80,17 +80,17 @@ func unchanged(err error) error {
 func (r *Job) Run(ctx context.Context, path string) (err error) {
 	st, unreached := r.o.Daemon.FetchStatus(ctx)
 	if unreached == nil {
-		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.Pair }); at >= 0 {
+		if at := slices.IndexFunc(st.Pairs, func(p api.PairStatus) bool { return p.Pair == r.VM }); at >= 0 {
 			return r.restoreExisting(ctx, path, &st.Pairs[at], true)
 		}
-		switch elsewhere, err := r.o.Daemon.FindPairStatus(ctx, r.Pair); {
+		switch elsewhere, err := r.o.Daemon.FindVMStatus(ctx, r.VM); {
 		case err == nil:
 			return r.restoreExisting(ctx, path, &elsewhere.Pairs[0], false)
 		case !errors.As(err, new(client.UnknownVMError)):
 			unreached = err // another host may have the VM
 		}
 	}
-	if r.Backup, err = backup.Open(path, r.Pair); err != nil {
+	if r.Backup, err = backup.Open(path, r.VM); err != nil {
 		return unchanged(err)
 	}
 	var known []api.PairStatus
@@ -129,7 +129,7 @@ func (r *Job) checkNewest(known ...api.PairStatus) error {
 	shorten := func(path string) string { return filepath.Join(filepath.Base(filepath.Dir(path)), filepath.Base(path)) }
 	for _, vm := range known {
 		last := vm.NewestBackup
-		if vm.Pair == b.Pair && last != nil && last.Time.After(b.Time) && shorten(last.Path) != shorten(b.Disks[0].Path) {
+		if vm.Pair == b.VM && last != nil && last.Time.After(b.Time) && shorten(last.Path) != shorten(b.Disks[0].Path) {
 			err := fmt.Errorf("the last backup of %s is elsewhere: host %s wrote %s at %s; name that one, or the older %s",
 				vm.Pair, termsafe.Line(last.Node), termsafe.Line(last.Path), last.Time.Local().Format(time.DateTime), termsafe.Line(b.Disks[0].Path))
 			if !r.o.Check {
@@ -144,19 +144,19 @@ func (r *Job) checkNewest(known ...api.PairStatus) error {
 // inheritIdentity makes the VM the one that the backup is of, so that it continues that one's
 // series. The VM is restored whether this works or not.
 func (r *Job) inheritIdentity(ctx context.Context) {
-	if r.Backup.Pair != r.Pair { // under another name, it is a new VM beside the original
+	if r.Backup.VM != r.VM { // under another name, it is a new VM beside the original
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
-	st, err := r.o.Daemon.FindPairStatus(ctx, r.Pair)
+	st, err := r.o.Daemon.FindVMStatus(ctx, r.VM)
 	if err == nil && st.Pairs[0].Identity == nil && r.Backup.VMID == "" {
 		return // neither has an ID
 	}
 	if err == nil {
 		// A backup without an ID confirms the present one, so that older backups count as the VM's.
 		id := cmp.Or(r.Backup.VMID, st.Pairs[0].Identity.String())
-		_, err = r.o.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: r.Pair, RestoredID: id})
+		_, err = r.o.Daemon.NewClient().ChangeSite(ctx, api.SiteChange{Pair: r.VM, RestoredID: id})
 	}
 	if err != nil {
 		r.note("the VM did not get the ID of the backup, so its earlier backups count as another VM's: %v", err)
@@ -204,7 +204,7 @@ func (r *Job) finish(text string) error {
 // that this host has the VM.
 func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStatus, isHere bool) (err error) {
 	identity := st.Identity
-	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, api.RestoreRequest{})
+	present, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.VM, api.RestoreRequest{})
 	if err != nil {
 		if !r.o.Check { // a check is to tell of the backup in any case
 			return unchanged(err)
@@ -212,7 +212,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 		present = nil
 	}
 	vm := backup.NewOwner(identity, present)
-	if r.Backup, err = backup.OpenFor(path, r.Pair, &vm); err != nil {
+	if r.Backup, err = backup.OpenFor(path, r.VM, &vm); err != nil {
 		return unchanged(err)
 	}
 	if err := r.checkNewest(*st); err != nil {
@@ -228,14 +228,14 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	}
 	// The first question spares the reading of a backup that does not fit. The second knows its
 	// size. A check is to tell of the backup in any case.
-	if _, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, r.selectDisks(places).Request()); err != nil && !r.o.Check {
+	if _, err := r.o.Daemon.NewClient().CheckRestore(ctx, r.VM, r.selectDisks(places).Request()); err != nil && !r.o.Check {
 		return unchanged(err)
 	}
 	if err := r.checkBackup(ctx); err != nil {
 		return err
 	}
 	selected := r.selectDisks(places)
-	present, err = r.o.Daemon.NewClient().CheckRestore(ctx, r.Pair, selected.Request())
+	present, err = r.o.Daemon.NewClient().CheckRestore(ctx, r.VM, selected.Request())
 	if err != nil {
 		return r.refuseChecked(err)
 	}
@@ -246,7 +246,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	if present.NoImages && !foreign {
 		lostCDs = r.selectLostCDs(vm.Config, isHere)
 	}
-	plan := r.Pair + " will be shut down, and starts with these disks. Its present disks are kept as a snapshot.\n"
+	plan := r.VM + " will be shut down, and starts with these disks. Its present disks are kept as a snapshot.\n"
 	if err := r.user.ConfirmPlan(ctx, plan); err != nil || r.o.Check {
 		return err
 	}
@@ -258,7 +258,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	if inherits { // first, because the daemon completes a restore also without this command
 		r.inheritIdentity(ctx)
 	}
-	r.Replaced, err = r.o.Daemon.NewClient().Restore(ctx, r.Pair, selected.Request(), func(w io.Writer) error {
+	r.Replaced, err = r.o.Daemon.NewClient().Restore(ctx, r.VM, selected.Request(), func(w io.Writer) error {
 		defer r.user.EndCopy()
 		return selected.Send(ctx, w, r.progress("sending"))
 	}, r.user.ShowExchange)
@@ -269,7 +269,7 @@ func (r *Job) restoreExisting(ctx context.Context, path string, st *api.PairStat
 	case err != nil:
 		return err
 	}
-	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod snapshot rollback %s %s", r.Pair, termsafe.Line(r.Replaced.Name)))
+	return r.finish(fmt.Sprintf("the disks are those of the backup; to undo this: colod snapshot rollback %s %s", r.VM, termsafe.Line(r.Replaced.Name)))
 }
 
 // checkOwner refuses the backup of another VM, unless that is forced. After a total loss, hosts
@@ -280,7 +280,7 @@ func (r *Job) checkOwner(vm backup.Owner, noImages bool) (foreign, inherits bool
 	var whose string
 	switch {
 	case r.isRenamed():
-		whose = termsafe.Line(b.Pair)
+		whose = termsafe.Line(b.VM)
 	case !vm.IsForeign(b):
 		return false, false, nil
 	case noImages && vm.SharesMAC(b.Owner):
@@ -289,7 +289,7 @@ func (r *Job) checkOwner(vm backup.Owner, noImages bool) (foreign, inherits bool
 		whose = fmt.Sprintf("another VM with this name (%s), and not of this one (%s)", b.Owner, vm)
 	}
 	if !r.o.Force {
-		return true, false, fmt.Errorf("this is a backup of %s; if %s is to get its disks, add --force", whose, r.Pair)
+		return true, false, fmt.Errorf("this is a backup of %s; if %s is to get its disks, add --force", whose, r.VM)
 	}
 	r.note("this is a backup of %s", whose)
 	return true, false, nil

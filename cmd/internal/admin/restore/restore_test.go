@@ -87,7 +87,7 @@ func newOwner(id, mac string) backup.Owner {
 func TestBackupOfAnotherVMNeedsForce(t *testing.T) {
 	const mac, otherMAC = "52:54:00:00:00:01", "52:54:00:00:00:02"
 	for name, c := range map[string]struct {
-		pair                        string
+		vm                          string
 		of                          backup.Owner
 		noImages, foreign, inherits bool
 	}{
@@ -99,7 +99,7 @@ func TestBackupOfAnotherVMNeedsForce(t *testing.T) {
 	} {
 		for _, force := range []bool{false, true} {
 			r := NewJob("web1", Options{Force: force}, nil)
-			r.Backup = &backup.Backup{Pair: c.pair, Owner: c.of}
+			r.Backup = &backup.Backup{VM: c.vm, Owner: c.of}
 			foreign, inherits, err := r.checkOwner(newOwner("x", mac), c.noImages)
 			if foreign != c.foreign || inherits != c.inherits || (err != nil) != (c.foreign && !force) {
 				t.Errorf("%s, force %v: foreign %v, inherits %v, %v", name, force, foreign, inherits, err)
@@ -132,7 +132,7 @@ func TestLaterBackupElsewhere(t *testing.T) {
 		for _, mode := range []string{"restore", "check", "named"} {
 			r := NewJob("web1", Options{Force: true}, silentUser{})
 			r.o.Check = mode == "check"
-			r.Backup = &backup.Backup{Pair: "web1", Time: made, IsChosen: mode != "named", Disks: []*backup.Disk{{Path: "/backup/web1/2026-01-01-013000/web1-disk0.qcow2"}}}
+			r.Backup = &backup.Backup{VM: "web1", Time: made, IsChosen: mode != "named", Disks: []*backup.Disk{{Path: "/backup/web1/2026-01-01-013000/web1-disk0.qcow2"}}}
 			err := r.checkNewest(api.PairStatus{Pair: "web1", NewestBackup: &api.BackupOutcome{Time: made.Add(time.Minute), Node: "b", Path: path}})
 			isRefused := err != nil && strings.Contains(err.Error(), "host b wrote "+path) && strings.Contains(err.Error(), r.Backup.Disks[0].Path)
 			isNoted := len(r.Notes) == 1 && strings.Contains(r.Notes[0], "host b wrote "+path)

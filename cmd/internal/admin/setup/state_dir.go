@@ -19,8 +19,8 @@ func CleanStateDir(dir string) (left []string, err error) {
 		}
 	}
 	// The next site would take the record of a former VM for that of its own VM of this name.
-	pairs, _ := os.ReadDir(filepath.Join(dir, "pairs")) // what cannot be read is reported as left
-	for _, p := range pairs {
+	vms, _ := os.ReadDir(filepath.Join(dir, "pairs")) // what cannot be read is reported as left
+	for _, p := range vms {
 		path := filepath.Join(dir, "pairs", p.Name())
 		for _, note := range []string{"newest-record", "history"} {
 			if err := os.Remove(filepath.Join(path, note)); err != nil && p.IsDir() && !errors.Is(err, os.ErrNotExist) {

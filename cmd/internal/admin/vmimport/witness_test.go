@@ -35,7 +35,7 @@ func TestWitnessConfirmsNewest(t *testing.T) {
 		{witness.Record{Primary: "b", Ended: true}, "names host b"},
 		{witness.Record{Primary: "a", Ended: true}, ""},
 	} {
-		c.record.Pair, c.record.Generation = "web1", last.Generation+1
+		c.record.VM, c.record.Generation = "web1", last.Generation+1
 		last, err = file.Swap(t.Context(), last, c.record)
 		must.OK(t, err)
 		expect(c.want)

@@ -85,8 +85,8 @@ func convert(ctx context.Context, from, to string) (*capture.Converted, error) {
 	if err != nil {
 		return nil, err
 	}
-	done := &capture.Converted{Pair: h.Pair, File: to}
-	w, err := NewWriter(out, fmt.Sprintf("VM %s, host %s", report.Clean(h.Pair, 64), report.Clean(h.Host, 64)))
+	done := &capture.Converted{VM: h.VM, File: to}
+	w, err := NewWriter(out, fmt.Sprintf("VM %s, host %s", report.Clean(h.VM, 64), report.Clean(h.Host, 64)))
 	if err == nil {
 		_, done.Whole, err = recording.Frames(in, func(at time.Time, fromGuest bool, ether []byte) error {
 			done.Frames++

@@ -21,7 +21,7 @@ func TestInterruptedConversion(t *testing.T) {
 	from, to := filepath.Join(dir, "x.rec"), filepath.Join(dir, "x.pcapng")
 	out, err := os.Create(from)
 	must.OK(t, err)
-	w := recording.NewWriter(recording.Header{Pair: "g"}, compare.Config{}, nil, 0, 0)
+	w := recording.NewWriter(recording.Header{VM: "g"}, compare.Config{}, nil, 0, 0)
 	for i := range int64(3) {
 		w.Input(i, make([]byte, frame.VnetLen+60))
 	}

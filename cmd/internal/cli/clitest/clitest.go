@@ -11,8 +11,8 @@ import (
 // HostileText has control sequences of a terminal, as a name or a reason may at worst.
 const HostileText = "\x1b[2J\x1b]0;owned\x07\u202egnp.exe\r\n\u009b31m\xff"
 
-// NewPair returns the status of a protected VM on its primary.
-func NewPair(name string) api.PairStatus {
+// NewVM returns the status of a protected VM on its primary.
+func NewVM(name string) api.PairStatus {
 	return api.PairStatus{
 		Pair: name, Node: "a", State: "protected", Role: "speaker", Speaker: "a", Standby: "b", Generation: 4, Mode: "lockstep",
 		Peer: api.Peer{Node: "b", Up: true, RTTUS: 180}, Reason: "protected by b", Since: time.Now().Add(-75 * time.Second),
@@ -27,7 +27,7 @@ func NewPair(name string) api.PairStatus {
 func NewStatus(names ...string) *api.NodeStatus {
 	st := &api.NodeStatus{Node: "a", Version: "1.2.3", Since: time.Now().Add(-3 * time.Hour)}
 	for _, n := range names {
-		st.Pairs = append(st.Pairs, NewPair(n))
+		st.Pairs = append(st.Pairs, NewVM(n))
 	}
 	return st
 }
@@ -57,7 +57,7 @@ func NewPoints(n int) []api.Point {
 
 // NewHostileStatus returns a status with [HostileText] in each text.
 func NewHostileStatus() *api.NodeStatus {
-	p := NewPair(HostileText)
+	p := NewVM(HostileText)
 	p.State, p.Role, p.Speaker, p.Standby, p.Reason, p.Mode, p.Peer.Node = HostileText, HostileText, HostileText, HostileText, HostileText, HostileText, HostileText
 	p.Divergences.ByReason = map[string]uint64{HostileText: 1, "x" + HostileText: 2}
 	p.Checkpoints.Reasons = map[string]uint64{HostileText: 1}

@@ -23,7 +23,7 @@ import (
 // Guest is the VM whose console is wanted, and the output of the command.
 type Guest struct {
 	Daemon   client.Socket
-	Pair     string
+	Name     string
 	Out, Err io.Writer
 }
 
@@ -31,10 +31,10 @@ type Guest struct {
 // because a terminal answers some of them as if the user had typed.
 func (g *Guest) PrintLog(ctx context.Context, toTerminal bool) error {
 	if !toTerminal {
-		return client.MarkUnreachable(g.Daemon.NewClient().ConsoleLog(ctx, g.Pair, g.Out))
+		return client.MarkUnreachable(g.Daemon.NewClient().ConsoleLog(ctx, g.Name, g.Out))
 	}
 	var b bytes.Buffer
-	if err := g.Daemon.NewClient().ConsoleLog(ctx, g.Pair, &b); err != nil {
+	if err := g.Daemon.NewClient().ConsoleLog(ctx, g.Name, &b); err != nil {
 		return client.MarkUnreachable(err)
 	}
 	_, err := io.WriteString(g.Out, StripControls(b.String()))
@@ -61,16 +61,16 @@ func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 	if s.tty {
 		recent = recentBytes
 	}
-	conn, err := g.Daemon.NewClient().Console(ctx, g.Pair, recent, api.ConsolePlace{})
+	conn, err := g.Daemon.NewClient().Console(ctx, g.Name, recent, api.ConsolePlace{})
 	if err != nil {
-		return client.MarkUnreachable(fmt.Errorf("console of %s: %w", g.Pair, err))
+		return client.MarkUnreachable(fmt.Errorf("console of %s: %w", g.Name, err))
 	}
 	if s.tty {
 		// A terminal that is closed ends the command, too.
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP, syscall.SIGQUIT)
 		defer stop()
-		s.printNotice("console of %s on host %s; press Ctrl-] to leave", g.Pair, conn.Node())
+		s.printNotice("console of %s on host %s; press Ctrl-] to leave", g.Name, conn.Node())
 		was, err := term.MakeRaw(f.Fd())
 		if err != nil {
 			conn.Close()
@@ -148,12 +148,12 @@ func (s *session) run(ctx context.Context, conn *api.Console) error {
 			s.printNotice("%v", err)
 			return nil
 		case err != nil:
-			return client.MarkUnreachable(fmt.Errorf("console of %s: %w", s.Pair, err))
+			return client.MarkUnreachable(fmt.Errorf("console of %s: %w", s.Name, err))
 		case next == nil:
 			return nil
 		}
 		conn = next
-		s.printNotice("the console of %s continues on host %s", s.Pair, conn.Node())
+		s.printNotice("the console of %s continues on host %s", s.Name, conn.Node())
 	}
 }
 
@@ -280,5 +280,5 @@ func (s *session) connect(ctx context.Context, place api.ConsolePlace) (*api.Con
 		case <-ctx.Done():
 		}
 	}()
-	return s.Daemon.NewClient().Console(ctx, s.Pair, 0, place)
+	return s.Daemon.NewClient().Console(ctx, s.Name, 0, place)
 }

@@ -131,11 +131,11 @@ func (g *Guest) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
 	var screen io.ReadWriteCloser
 	for {
 		var err error
-		if screen, err = g.Daemon.NewClient().Screen(wait, g.Pair); err == nil {
+		if screen, err = g.Daemon.NewClient().Screen(wait, g.Name); err == nil {
 			break
 		}
 		if !errors.Is(err, api.ErrNotNow) && !errors.Is(err, api.ErrUnreachable) || wait.Err() != nil {
-			fmt.Fprintf(g.Err, "colod: screen of %s: %s\n", g.Pair, termsafe.Text(err.Error()))
+			fmt.Fprintf(g.Err, "colod: screen of %s: %s\n", g.Name, termsafe.Text(err.Error()))
 			return false
 		}
 		_ = bounded.Sleep(wait, retryInterval)
@@ -146,7 +146,7 @@ func (g *Guest) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
 	go func() {
 		_, err := io.Copy(viewer, screen)
 		if errors.Is(err, api.ErrLostContact) {
-			fmt.Fprintf(g.Err, "colod: screen of %s: %v\n", g.Pair, api.ErrLostContact)
+			fmt.Fprintf(g.Err, "colod: screen of %s: %v\n", g.Name, api.ErrLostContact)
 		}
 		first <- err == nil // the screen's end, not the viewer's
 		viewer.Close()

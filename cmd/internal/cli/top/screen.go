@@ -61,16 +61,16 @@ func (m *model) applyUpdate(l update) {
 		points[p.Pair] = all[max(0, len(all)-maxPoints):]
 	}
 	m.points, m.causes = points, l.causes
-	if m.want != "" && m.hasPair(m.want) {
+	if m.want != "" && m.hasVM(m.want) {
 		m.selected, m.want = m.want, ""
 	}
-	if !m.hasPair(m.selected) && len(m.vms) > 0 {
+	if !m.hasVM(m.selected) && len(m.vms) > 0 {
 		m.selected = m.vms[0].Pair
 	}
 }
 
-func (s *screen) hasPair(pair string) bool {
-	return slices.ContainsFunc(s.vms, func(p api.PairStatus) bool { return p.Pair == pair })
+func (s *screen) hasVM(vm string) bool {
+	return slices.ContainsFunc(s.vms, func(p api.PairStatus) bool { return p.Pair == vm })
 }
 
 // moveSelection selects the VM that is some rows below the selected one, or above it if by is
@@ -244,8 +244,8 @@ func (s *screen) renderRow(p *api.PairStatus, nameWidth, stateWidth, width int, 
 	return line
 }
 
-func (s *screen) last(pair string) (api.Point, bool) {
-	pts := s.points[pair]
+func (s *screen) last(vm string) (api.Point, bool) {
+	pts := s.points[vm]
 	if len(pts) == 0 {
 		return api.Point{}, false
 	}

@@ -21,7 +21,7 @@ import (
 
 // Options choose what is shown, and how.
 type Options struct {
-	Pair     string        // selected at first; empty for the first one
+	VM       string        // selected at first; empty for the first one
 	Interval time.Duration // between two updates
 	Once     bool          // print one picture and return
 	Terminal bool          // the output is a terminal
@@ -38,14 +38,14 @@ const (
 // input.
 func Run(ctx context.Context, socket client.Socket, out io.Writer, o Options) error {
 	src := &poller{socket: socket, last: map[string]position{}}
-	m := model{every: o.Interval, want: o.Pair,
+	m := model{every: o.Interval, want: o.VM,
 		width: 80, height: 24, unicode: isUnicodeLocale(), color: o.Terminal && os.Getenv("NO_COLOR") == ""}
 	first := src.poll(ctx)
 	if first.err != nil {
 		return client.ExplainTimeout(first.err)
 	}
 	m.applyUpdate(first)
-	if _, err := display.FindVM(first.site, o.Pair); o.Pair != "" && err != nil {
+	if _, err := display.FindVM(first.site, o.VM); o.VM != "" && err != nil {
 		return err
 	}
 	if o.Once {

@@ -164,15 +164,15 @@ func importedVM(t *testing.T, mode, bus string, smp int) ordinaryVM {
 		t.Fatalf("colod import: %v\n%s", err, out)
 	}
 	entry := strings.ReplaceAll(strings.Replace(got.Config, "- ", "  ", 1), "\n    ", "\n")
-	pair, err := config.CheckPair("entry", []byte(strings.TrimSpace(entry)))
+	vmConfig, err := config.CheckPair("entry", []byte(strings.TrimSpace(entry)))
 	if err != nil {
 		t.Fatalf("the entry of colod import: %v\n%s", err, got.Config)
 	}
-	if len(pair.Networks) != 2 || pair.VM.UEFI() != long || pair.VM.DiskBus != bus || !pair.VM.OwnAgent() {
-		t.Errorf("the entry of colod import: %+v", pair)
+	if len(vmConfig.Networks) != 2 || vmConfig.VM.UEFI() != long || vmConfig.VM.DiskBus != bus || !vmConfig.VM.OwnAgent() {
+		t.Errorf("the entry of colod import: %+v", vmConfig)
 	}
 	t.Logf("imported after %.1f s", time.Since(began).Seconds())
-	own := &lab.Own{Image: got.Disks[0].Path, MAC: pair.Cards()[0].MAC, UEFI: pair.VM.UEFI(), SCSI: pair.VM.DiskBus == "scsi"}
+	own := &lab.Own{Image: got.Disks[0].Path, MAC: vmConfig.Cards()[0].MAC, UEFI: vmConfig.VM.UEFI(), SCSI: vmConfig.VM.DiskBus == "scsi"}
 	l := up(t, "debian", lab.Options{Mode: mode, SMP: smp, Own: own, Cards: 2, Agent: true, Memory: "512M", QEMU: os.Getenv("COLOD_QEMU"),
 		MoreDisks: []lab.Disk{{Size: "16M", Kind: "replicated"}}}) // a raw image
 	t.Cleanup(func() {

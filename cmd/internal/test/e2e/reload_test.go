@@ -24,9 +24,9 @@ func reloadWith(t *testing.T, l *lab.Lab, host string, edit func(string) string)
 	return l.Operate(t.Context(), host, "reload")
 }
 
-// awaitPairProtected waits until host says that it has the primary of a VM, which is protected in
+// awaitVMProtected waits until host says that it has the primary of a VM, which is protected in
 // a generation after the given one.
-func awaitPairProtected(t *testing.T, l *lab.Lab, host, name string, after uint64) api.PairStatus {
+func awaitVMProtected(t *testing.T, l *lab.Lab, host, name string, after uint64) api.PairStatus {
 	t.Helper()
 	for deadline := time.Now().Add(4 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		st, err := api.NewClient(l.Socket(host)).Status(t.Context())
@@ -50,7 +50,7 @@ func TestReload(t *testing.T) {
 	l := up(t, "reload", lab.Options{Disk: "32M", Timeout: 2 * time.Second})
 	s := begin(t, l, working, ordinary()...)
 	name := status(t, l).Pair
-	first := awaitPairProtected(t, l, lab.HostA, name, 0)
+	first := awaitVMProtected(t, l, lab.HostA, name, 0)
 
 	// The second VM has no system: its firmware looks for one.
 	var entry string
@@ -62,12 +62,12 @@ func TestReload(t *testing.T) {
 		return text + entry
 	}))
 	must.OK(t, reloadWith(t, l, lab.HostA, func(text string) string { return text + entry }))
-	second := awaitPairProtected(t, l, lab.HostA, "second", 0)
+	second := awaitVMProtected(t, l, lab.HostA, "second", 0)
 
 	changed := strings.Replace(entry, "lockstep", "epoch", 1)
 	for _, host := range []string{lab.HostB, lab.HostA} { // the first edit changes both hosts
 		must.OK(t, reloadWith(t, l, host, strings.NewReplacer(entry, changed).Replace))
-		if now := awaitPairProtected(t, l, lab.HostA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "epoch") {
+		if now := awaitVMProtected(t, l, lab.HostA, "second", 0); now.Generation != second.Generation || !strings.HasPrefix(now.Mode, "epoch") {
 			t.Errorf("after the reload on %s, the second guest has another generation, or the mode %s", host, now.Mode)
 		}
 	}
@@ -82,14 +82,14 @@ func TestReload(t *testing.T) {
 			t.Errorf("devices of %s: %s, %v", host, out, err)
 		}
 	}
-	if now := awaitPairProtected(t, l, lab.HostA, name, 0); now.Generation != first.Generation {
+	if now := awaitVMProtected(t, l, lab.HostA, name, 0); now.Generation != first.Generation {
 		t.Errorf("the first guest was touched: generation %d, then %d\n%s", first.Generation, now.Generation, l.Logs(60))
 	}
 
 	changeOwnEntry := func(primary, encryption string) {
-		before := awaitPairProtected(t, l, primary, name, first.Generation-1)
+		before := awaitVMProtected(t, l, primary, name, first.Generation-1)
 		must.OK(t, l.Operate(t.Context(), primary, "set", name, "encryption="+encryption))
-		if first = awaitPairProtected(t, l, primary, name, before.Generation); first.VM.PID != before.VM.PID {
+		if first = awaitVMProtected(t, l, primary, name, before.Generation); first.VM.PID != before.VM.PID {
 			t.Errorf("after the reload on %s, the first guest has another QEMU", primary)
 		}
 	}
@@ -97,6 +97,6 @@ func TestReload(t *testing.T) {
 	fault(t, l, lab.KillQEMU, lab.HostA)
 	changeOwnEntry(lab.HostB, "plain") // with connections that have lived through a takeover
 	fault(t, l, lab.KillQEMU, lab.HostB)
-	awaitPairProtected(t, l, lab.HostA, name, first.Generation)
+	awaitVMProtected(t, l, lab.HostA, name, first.Generation)
 	t.Logf("clients waited %.0f ms", silence(finished(t, s)))
 }

@@ -94,7 +94,7 @@ func TestEveryKey(t *testing.T) {
 	keys = append(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !costs(key) }), slices.DeleteFunc(keys, costs)...)
 
 	s := begin(t, l, working, ordinary()...)
-	now := awaitPairProtected(t, l, lab.HostA, name, 0)
+	now := awaitVMProtected(t, l, lab.HostA, name, 0)
 	for i, key := range keys {
 		if values[key] == nil {
 			t.Errorf("%s has no value in listNewValues", key)
@@ -117,7 +117,7 @@ func TestEveryKey(t *testing.T) {
 		if costs(key) {
 			after = before.Generation
 		}
-		now = awaitPairProtected(t, l, lab.HostA, name, after)
+		now = awaitVMProtected(t, l, lab.HostA, name, after)
 		if len(set) > 1 && (class == policy.AtOnce || class == policy.NextCopy) {
 			now = awaitCheckpoint(t, l, name, before)
 		}
@@ -139,7 +139,7 @@ func TestEveryKey(t *testing.T) {
 		}
 	}
 	fault(t, l, lab.KillQEMU, lab.HostA)
-	awaitPairProtected(t, l, lab.HostB, name, now.Generation)
+	awaitVMProtected(t, l, lab.HostB, name, now.Generation)
 	t.Logf("%d keys; clients waited %.0f ms at most", len(keys), silence(finished(t, s)))
 }
 
@@ -148,7 +148,7 @@ func TestEveryKey(t *testing.T) {
 func awaitCheckpoint(t *testing.T, l *lab.Lab, name string, since api.PairStatus) (now api.PairStatus) {
 	t.Helper()
 	must.Come(t, "a checkpoint", func() bool {
-		now = awaitPairProtected(t, l, lab.HostA, name, 0)
+		now = awaitVMProtected(t, l, lab.HostA, name, 0)
 		return now.Checkpoints.Count > since.Checkpoints.Count || now.Generation != since.Generation
 	})
 	return now

@@ -36,7 +36,7 @@ func TestSitePage(t *testing.T) {
 			return text + entry
 		}))
 		must.OK(t, reloadWith(t, l, lab.HostB, func(text string) string { return text + entry }))
-		awaitPairProtected(t, l, lab.HostA, name, 0)
+		awaitVMProtected(t, l, lab.HostA, name, 0)
 	}
 	runProgram(t, program, "set", "backup.to="+t.TempDir(), "--socket", l.Socket(lab.HostA))
 	token := servePages(t, l)

@@ -19,7 +19,7 @@ func TestChangeAGuest(t *testing.T) {
 	beside(t)
 	l := up(t, "change", lab.Options{Timeout: 2 * time.Second})
 	name := status(t, l).Pair
-	first := awaitPairProtected(t, l, lab.HostA, name, 0)
+	first := awaitVMProtected(t, l, lab.HostA, name, 0)
 	listSizes := func() (sizes []int64) {
 		var images []string
 		for _, host := range l.Hosts() {
@@ -40,11 +40,11 @@ func TestChangeAGuest(t *testing.T) {
 	}
 
 	must.OK(t, l.Operate(t.Context(), lab.HostB, "set", name, "memory=288M"))
-	if st := awaitPairProtected(t, l, lab.HostA, name, 0); st.Generation != first.Generation || !slices.Equal(st.Pending, []string{"vm.memory=288M"}) {
+	if st := awaitVMProtected(t, l, lab.HostA, name, 0); st.Generation != first.Generation || !slices.Equal(st.Pending, []string{"vm.memory=288M"}) {
 		t.Errorf("with a pending setting: generation %d after %d, pending %v", st.Generation, first.Generation, st.Pending)
 	}
 	must.OK(t, l.Operate(t.Context(), lab.HostB, "disk", "add", name, "16M", "--restart"))
-	second := awaitPairProtected(t, l, lab.HostA, name, first.Generation)
+	second := awaitVMProtected(t, l, lab.HostA, name, first.Generation)
 	if sizes := listSizes(); len(second.Pending) > 0 || !slices.Equal(sizes, []int64{16, 16}) {
 		t.Fatalf("after the restart: pending %v, images of %v MiB", second.Pending, sizes)
 	}
@@ -52,12 +52,12 @@ func TestChangeAGuest(t *testing.T) {
 	must.OK(t, l.AwaitGuest(t.Context()))
 	s := begin(t, l, working, ordinary()...)
 	must.OK(t, l.Operate(t.Context(), lab.HostB, "disk", "resize", name, "48M"))
-	third := awaitPairProtected(t, l, lab.HostA, name, second.Generation)
+	third := awaitVMProtected(t, l, lab.HostA, name, second.Generation)
 	if sizes := listSizes(); third.VM.PID != second.VM.PID || !slices.Equal(sizes, []int64{48, 48}) {
 		t.Errorf("after the enlargement: another QEMU, or images of %v MiB", sizes)
 	}
 	fault(t, l, lab.KillQEMU, lab.HostA)
-	awaitPairProtected(t, l, lab.HostB, name, third.Generation)
+	awaitVMProtected(t, l, lab.HostB, name, third.Generation)
 	finished(t, s)
 
 	must.OK(t, l.Operate(t.Context(), lab.HostA, "delete", name, "--disks", "--yes"))

@@ -48,7 +48,7 @@ func TestTranscripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	primary := st.Speaker
-	pairName := regexp.MustCompile(`\b` + regexp.QuoteMeta(st.Pair) + `\b`)
+	vmName := regexp.MustCompile(`\b` + regexp.QuoteMeta(st.Pair) + `\b`)
 	dir := t.TempDir()
 	path := filepath.Dir(program) + ":" + os.Getenv("PATH")
 	run := func(command string) (string, int, error) {
@@ -58,7 +58,7 @@ func TestTranscripts(t *testing.T) {
 		b, err := cmd.CombinedOutput()
 		// A checkpoint may be under way at any time; that is protected, too.
 		out := strings.ReplaceAll(string(b), "checkpointing", "protected")
-		out = pairName.ReplaceAllString(out, "web1")
+		out = vmName.ReplaceAllString(out, "web1")
 		if primary != "a" {
 			out = hostName.ReplaceAllStringFunc(out, otherHost)
 		}

@@ -34,7 +34,7 @@ type Disks struct {
 	Generation uint64 // of the record for which the saved note calls them current; 0 = none
 	SaveOp     uint64 // the awaited operation that saves the note; 0 = none
 
-	pair, self   string
+	vm, self     string
 	wait         time.Duration // how long a missing primary is waited for
 	missingSince time.Duration // 0 = the primary is not missing
 	owner        *ownership.Tracker
@@ -42,8 +42,8 @@ type Disks struct {
 
 // New returns the disks of the named VM on the host self. wait is how long that host waits for a
 // missing primary.
-func New(pair, self string, wait time.Duration, owner *ownership.Tracker) Disks {
-	return Disks{pair: pair, self: self, wait: wait, owner: owner}
+func New(vm, self string, wait time.Duration, owner *ownership.Tracker) Disks {
+	return Disks{vm: vm, self: self, wait: wait, owner: owner}
 }
 
 // Judge returns the state of the images. Whatever the files look like, another host may have better
@@ -124,5 +124,5 @@ func (d *Disks) FormatForceHint(loss string) string {
 	if d.Judge().Useless {
 		return "The VM cannot be started here: " + d.Judge().Lost
 	}
-	return cmp.Or(loss, "The disks here may be out of date") + ". To start the VM here anyway: colod start " + d.pair + " --force"
+	return cmp.Or(loss, "The disks here may be out of date") + ". To start the VM here anyway: colod start " + d.vm + " --force"
 }

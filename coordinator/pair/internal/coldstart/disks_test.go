@@ -14,7 +14,7 @@ const wait = 30 * time.Second
 // newDisks returns the disks of host b under generation 5 of a record whose primary is a.
 func newDisks(secondary string, noted uint64, images Images) *Disks {
 	owner := ownership.New("g", "b", identity.New(identity.Options{}))
-	owner.Learn(witness.Record{Pair: "g", Generation: 5, Primary: "a", Secondary: secondary})
+	owner.Learn(witness.Record{VM: "g", Generation: 5, Primary: "a", Secondary: secondary})
 	d := New("g", "b", wait, &owner)
 	d.Generation, d.Files = noted, images
 	return &d

@@ -14,7 +14,7 @@ func TestImagesNeedTheHistoryOfTheRecord(t *testing.T) {
 			Self: identity.Machine{Name: "a", Installation: "A"}, Run: run, HasDisks: true, Saved: identity.History{Epochs: epochs},
 		})
 	}
-	r := witness.Record{Pair: "g", Generation: 5, Primary: "a"}
+	r := witness.Record{VM: "g", Generation: 5, Primary: "a"}
 	r.Reason = start(1, "1.x", "3.y").Stamp(identity.Record(r), identity.Write{})
 	for id, blocked := range map[*identity.Tracker]bool{start(2, "1.x", "3.y"): false, start(2, "1.x"): true} {
 		owner := ownership.New("g", "a", id)

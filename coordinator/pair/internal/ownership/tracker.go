@@ -34,15 +34,15 @@ type Tracker struct {
 	WitnessDown      bool // the witness did not answer the last request
 	RewriteRequested bool // an operator wants Record written over a stale one
 
-	pair, self  string
+	vm, self    string
 	replacedGen uint64 // generation that the last swap was to replace
 	unconfirmed unconfirmedWrite
 	stale       staleRecord
 }
 
 // New returns the tracker of the host self for the named VM.
-func New(pair, self string, id *identity.Tracker) Tracker {
-	return Tracker{pair: pair, self: self, Identity: id}
+func New(vm, self string, id *identity.Tracker) Tracker {
+	return Tracker{vm: vm, self: self, Identity: id}
 }
 
 // Restore loads the record that the previous run of colod saved, and the identity of its witness.
@@ -93,7 +93,7 @@ func (t *Tracker) Stamp(w identity.Write) witness.Record {
 
 func (t *Tracker) registerSwap(op uint64, prev witness.Record, gen uint64, next witness.Record) (_, _ witness.Record) {
 	t.AbandonSwap()
-	next.Pair, next.Generation = t.pair, gen+1
+	next.VM, next.Generation = t.vm, gen+1
 	t.replacedGen, t.Proposed = prev.Generation, next
 	t.SwapOp, t.stale.newestAtSwap = op, gen
 	return prev, next

@@ -8,7 +8,7 @@ import (
 )
 
 func record(gen uint64, primary, secondary string) witness.Record {
-	return witness.Record{Pair: "g", Generation: gen, Primary: primary, Secondary: secondary}
+	return witness.Record{VM: "g", Generation: gen, Primary: primary, Secondary: secondary}
 }
 
 // newOwner returns the tracker of host a, which has just won generation 5 for itself alone.

@@ -11,12 +11,12 @@ import (
 	"colod/coordinator/pair"
 )
 
-// TestOnePairsMistake: a VM whose network cannot be made harms no other VM. Its status says why,
+// TestOneVMsMistake: a VM whose network cannot be made harms no other VM. Its status says why,
 // and it is served once the network is repaired.
-func TestOnePairsMistake(t *testing.T) {
+func TestOneVMsMistake(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
-	p.PairYAML = fmt.Sprintf(`
+	p.EntryYAML = fmt.Sprintf(`
   - name: h
     nodes: [{name: a, address: %q}, {name: b, address: %q}]
     network: {bridge: br1, tap: vm1, mac: "52:54:00:12:34:57"}

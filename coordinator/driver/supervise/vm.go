@@ -9,10 +9,10 @@ import (
 	"colod/coordinator/driver/supervise/lag"
 )
 
-// PairOptions holds the probes and the callback for the supervision of one VM.
-type PairOptions struct {
-	// Pair is the name of the VM.
-	Pair string
+// VMOptions holds the probes and the callback for the supervision of one VM.
+type VMOptions struct {
+	// VM is the name of the VM.
+	VM string
 	// Loop makes one round trip through the VM's event loop. It blocks if the loop hangs.
 	Loop func()
 	// Data does the same for the data path.
@@ -39,9 +39,9 @@ type CardOutputs struct {
 	Outputs
 }
 
-// Pair supervises one VM.
-type Pair struct {
-	PairOptions
+// VM supervises one VM.
+type VM struct {
+	VMOptions
 	Guest GuestWatch // the state of the guest operating system
 
 	by     *Supervisor // nil if supervision is off
@@ -52,16 +52,16 @@ type Pair struct {
 	ends   []func()    // the functions that end the checks
 }
 
-// OfPair prepares the supervision of a VM. If s is nil, the result checks nothing.
-func (s *Supervisor) OfPair(o PairOptions) *Pair { return &Pair{PairOptions: o, by: s} }
+// OfVM prepares the supervision of a VM. If s is nil, the result checks nothing.
+func (s *Supervisor) OfVM(o VMOptions) *VM { return &VM{VMOptions: o, by: s} }
 
 // Begin starts the VM's checks, which run until Close.
-func (p *Pair) Begin() {
+func (p *VM) Begin() {
 	if p.by == nil {
 		return
 	}
 	check := func(part string, every, limit time.Duration, failAfter int, fn func(context.Context) error) func() {
-		return p.by.Check(PairPart(p.Pair, part), every, limit, failAfter, fn)
+		return p.by.Check(VMPart(p.VM, part), every, limit, failAfter, fn)
 	}
 	p.ends = []func(){
 		check(PartLoop, time.Second, 3*time.Second, 2, p.checkLoop),
@@ -69,7 +69,7 @@ func (p *Pair) Begin() {
 		check("guest", 10*time.Second, 5*time.Second, 3, p.Looks),
 		check("network", 30*time.Second, 10*time.Second, 2, func(context.Context) error { return p.Network() }),
 		p.by.Add(Part{
-			Name: PairPart(p.Pair, "output"), Every: 500 * time.Millisecond, Limit: 5 * time.Second, Check: p.checkOutputs,
+			Name: VMPart(p.VM, "output"), Every: 500 * time.Millisecond, Limit: 5 * time.Second, Check: p.checkOutputs,
 			onFailure: func(err error) {
 				if silent := new(silenceError); errors.As(err, &silent) {
 					p.Deaf(silent.reason)
@@ -83,20 +83,20 @@ func (p *Pair) Begin() {
 }
 
 // Close ends the checks that Begin has started.
-func (p *Pair) Close() {
+func (p *VM) Close() {
 	for _, end := range p.ends {
 		end()
 	}
 }
 
-func (p *Pair) checkLoop(ctx context.Context) error {
+func (p *VM) checkLoop(ctx context.Context) error {
 	if !p.loop.awaitReturn(ctx, p.Loop) {
 		return errors.New("colod's event loop for this VM does not answer")
 	}
 	return nil
 }
 
-func (p *Pair) checkDataPath(ctx context.Context) error {
+func (p *VM) checkDataPath(ctx context.Context) error {
 	if !p.data.awaitReturn(ctx, p.Data) {
 		return errors.New("the data path's thread does not answer")
 	}
@@ -142,7 +142,7 @@ type silenceError struct{ reason string }
 func (e *silenceError) Error() string { return "the secondary: " + e.reason }
 
 // checkOutputs checks on each network card that the secondary still sends.
-func (p *Pair) checkOutputs(context.Context) error {
+func (p *VM) checkOutputs(context.Context) error {
 	cards := p.Outputs()
 	if p.start.IsZero() {
 		p.start, p.judges = time.Now(), make([]DeafJudge, len(cards))

@@ -18,8 +18,8 @@ import (
 
 // This file writes the configuration of a lab's hosts, and starts their daemons.
 
-// pairName is the name of the lab's VM.
-const pairName = "guest"
+// vmName is the name of the lab's VM.
+const vmName = "guest"
 
 // hostConfig is the configuration file of a host, as an operator would write it.
 var hostConfig = template.Must(template.New("colod.yaml").Funcs(template.FuncMap{"q": strconv.Quote}).Parse(
@@ -194,7 +194,7 @@ func (l *Lab) writeConfig(host string) error {
 	values := map[string]any{
 		"Lab": l.Name, "Node": host, "Address": address(replNet, host), "Nodes": hosts, "Endpoints": l.endpoints(), "Unlisted": l.unlisted(host),
 		"StateDir": l.StateDir(host), "RunDir": l.runDir(host), "Arbiter": filepath.Join(l.dir, "arbiter"),
-		"Timeout": l.state.Timeout, "Interval": heartbeatInterval(l.state.Timeout), "LogLevel": l.state.LogLevel, "Pair": pairName, "Bridge": Bridge, "MoreCards": l.moreCards(),
+		"Timeout": l.state.Timeout, "Interval": heartbeatInterval(l.state.Timeout), "LogLevel": l.state.LogLevel, "Pair": vmName, "Bridge": Bridge, "MoreCards": l.moreCards(),
 		"MAC": l.mac(), "PCI": l.state.pci(), "CPU": l.CPU(), "State": l.state, "Disks": l.disks(host), "Encryption": l.state.Encryption, "Tap": "vm0",
 	}
 	values["VMs"] = listEntries(l, host, values)
@@ -242,9 +242,9 @@ func (l *Lab) configFile(host string) string { return filepath.Join(l.hostDir(ho
 // Socket is the path of the control socket of a host's daemon.
 func (l *Lab) Socket(host string) string { return filepath.Join(l.runDir(host), "api.sock") }
 
-// startPair starts the witness and the daemons of all hosts. They start the VM and protect it by
+// startVM starts the witness and the daemons of all hosts. They start the VM and protect it by
 // themselves.
-func (l *Lab) startPair(ctx context.Context) error {
+func (l *Lab) startVM(ctx context.Context) error {
 	authority, err := certs.NewAuthority("colod lab "+l.Name, 365*24*time.Hour)
 	if err != nil {
 		return err

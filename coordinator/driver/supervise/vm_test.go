@@ -11,7 +11,7 @@ import (
 func TestChecksDoNotPileUp(t *testing.T) {
 	var asked atomic.Int32
 	end := make(chan struct{})
-	p := (*Supervisor)(nil).OfPair(PairOptions{Data: func() { asked.Add(1); <-end }})
+	p := (*Supervisor)(nil).OfVM(VMOptions{Data: func() { asked.Add(1); <-end }})
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 		if p.checkDataPath(ctx) == nil {
