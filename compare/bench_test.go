@@ -38,16 +38,16 @@ func newLoad(flows, copies, payload int, udp bool) *load {
 	l := &load{e: NewEngine(cfg), d: NewDescriber(cfg), now: 1, copies: copies}
 	for i := range flows {
 		client := frametest.Addr{IP: netip.AddrFrom4([4]byte{198, 51, 100, byte(1 + i/250)}), Port: uint16(20000 + i)}
-		guest := frametest.A("192.0.2.10:80")
+		vm := frametest.A("192.0.2.10:80")
 		var buf []byte
 		if udp {
-			buf = frametest.UDP(frametest.Link{}, guest, client, pattern(payload), true)
+			buf = frametest.UDP(frametest.Link{}, vm, client, pattern(payload), true)
 		} else {
 			gso := uint16(0)
 			if payload > 1448 {
 				gso = 1448
 			}
-			buf = frametest.TCP{Src: guest, Dst: client, Seq: 1000, Ack: 5000, Flags: frame.ACK, Window: 500, Options: frametest.TS(1, 1),
+			buf = frametest.TCP{Src: vm, Dst: client, Seq: 1000, Ack: 5000, Flags: frame.ACK, Window: 500, Options: frametest.TS(1, 1),
 				Payload: pattern(payload), Partial: true, GSO: gso}.Bytes()
 		}
 		f := loadFlow{size: payload}
@@ -59,7 +59,7 @@ func newLoad(flows, copies, payload int, udp bool) *load {
 			}
 		}
 		if !udp {
-			f.ack = frametest.TCP{Src: client, Dst: guest, Seq: 5000, Ack: 1000, Flags: frame.ACK, Window: 500, Options: frametest.TS(1, 1)}.Bytes()
+			f.ack = frametest.TCP{Src: client, Dst: vm, Seq: 5000, Ack: 1000, Flags: frame.ACK, Window: 500, Options: frametest.TS(1, 1)}.Bytes()
 		}
 		l.flows = append(l.flows, f)
 	}

@@ -114,13 +114,13 @@ func TestAnyChangedByteDiverges(t *testing.T) {
 func TestDatagrams(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})
-		guest, clients := frametest.A("192.0.2.10:53"), []frametest.Addr{frametest.A("198.51.100.7:1000"), frametest.A("198.51.100.7:1001")}
+		vm, clients := frametest.A("192.0.2.10:53"), []frametest.Addr{frametest.A("198.51.100.7:1000"), frametest.A("198.51.100.7:1001")}
 		var all [][]byte
 		n := rapid.IntRange(1, 40).Draw(rt, "n")
 		for i := range n {
 			c := clients[rapid.IntRange(0, 1).Draw(rt, "flow")]
 			text := fmt.Sprintf("datagram %d", rapid.IntRange(0, i).Draw(rt, "text"))
-			all = append(all, frametest.UDP(frametest.Link{ID: uint16(i)}, guest, c, []byte(text), rapid.Bool().Draw(rt, "partial")))
+			all = append(all, frametest.UDP(frametest.Link{ID: uint16(i)}, vm, c, []byte(text), rapid.Bool().Draw(rt, "partial")))
 		}
 		order := rapid.Permutation(all).Draw(rt, "order")
 		if rapid.Bool().Draw(rt, "in order") {

@@ -165,7 +165,7 @@ func (c *fieldCase) run(t tb, option []byte, change func(buf []byte)) (w *world,
 		Extension: []byte{frame.ProtoTCP, 0, 1, 4, 0, 0, 0, 0}}
 	off, ack := 0, uint32(0)
 	segment := func(g *conn, at int, payload string, flags uint8, option []byte) []byte {
-		return frametest.TCP{Link: link, Src: g.guest, Dst: g.client, Seq: g.iss + 1 + uint32(at), Ack: g.ciss + 1 + ack,
+		return frametest.TCP{Link: link, Src: g.vm, Dst: g.client, Seq: g.iss + 1 + uint32(at), Ack: g.ciss + 1 + ack,
 			Flags: flags | frame.ACK, Window: 900, Options: option, Payload: []byte(payload)}.Bytes()
 	}
 	sendFromBoth := func(at int, payload string, flags uint8, option []byte) {
@@ -179,7 +179,7 @@ func (c *fieldCase) run(t tb, option []byte, change func(buf []byte)) (w *world,
 	}
 	for i := 0; i < c.strides && !c.out.isSYN(); i++ {
 		sendFromBoth(off, "equal", 0, nil)
-		w.input(frametest.TCP{Link: link, Src: p.client, Dst: p.guest, Seq: p.ciss + 1 + ack, Ack: p.iss + 6 + uint32(off), Flags: frame.ACK}.Bytes())
+		w.input(frametest.TCP{Link: link, Src: p.client, Dst: p.vm, Seq: p.ciss + 1 + ack, Ack: p.iss + 6 + uint32(off), Flags: frame.ACK}.Bytes())
 		off, ack = off+stride, ack+stride
 	}
 	if !c.out.isSYN() {
@@ -220,10 +220,10 @@ func (c *fieldCase) run(t tb, option []byte, change func(buf []byte)) (w *world,
 			return [][]byte{segment(g, off, "", frame.RST, option)}
 		case outUDP:
 			link.Extension[0] = frame.ProtoUDP
-			return [][]byte{frametest.UDP(link, g.guest, g.client, []byte("payload"), false)}
+			return [][]byte{frametest.UDP(link, g.vm, g.client, []byte("payload"), false)}
 		case outICMP:
 			link.Extension[0] = frame.ProtoICMPv6
-			return [][]byte{frametest.ICMP(link, g.guest.IP, g.client.IP, 0, 0, []byte("payload"))}
+			return [][]byte{frametest.ICMP(link, g.vm.IP, g.client.IP, 0, 0, []byte("payload"))}
 		}
 		host := frametest.A("192.0.2.10:0").IP
 		return [][]byte{append(frametest.ARP(link, 1, host, host.Next()), 0, 0)}
@@ -436,7 +436,7 @@ func TestPeerWithoutEnvelopes(t *testing.T) {
 	w.oracle.off = true
 	c, _ := twins(false, 1000, 1000, 7, false)
 	frames := [][]byte{c.synAck(), c.data(0, []byte("data"), 0, 0, 900), c.data(0, []byte("data"), 0, 0, 900), c.data(4, nil, 0, 9, 900),
-		frametest.UDP(frametest.Link{}, c.guest, c.client, []byte("datagram"), false), c.data(4, nil, frame.FIN, 9, 900), c.data(5, nil, frame.RST, 9, 900)}
+		frametest.UDP(frametest.Link{}, c.vm, c.client, []byte("datagram"), false), c.data(4, nil, frame.FIN, 9, 900), c.data(5, nil, frame.RST, 9, 900)}
 	for i, buf := range frames {
 		w.primary(buf)
 		w.secondary(buf)
@@ -459,7 +459,7 @@ func TestEnvelopeKeepsItsValue(t *testing.T) {
 	var got []byte
 	for _, v6 := range []bool{false, true} {
 		c, _ := twins(v6, 1000, 1000, 7, true)
-		for _, buf := range [][]byte{c.data(0, []byte("data"), frame.URG, 0, 900), frametest.UDP(frametest.Link{}, c.guest, c.client, nil, false)} {
+		for _, buf := range [][]byte{c.data(0, []byte("data"), frame.URG, 0, 900), frametest.UDP(frametest.Link{}, c.vm, c.client, nil, false)} {
 			var p frame.Parsed
 			frame.Parse(buf, &p)
 			got = binary.BigEndian.AppendUint64(got, uint64(p.ComputeEnvelope(buf, 0)))

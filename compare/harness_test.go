@@ -545,11 +545,11 @@ func (fl *oracleFlow) hasReported(n frame.Num) bool {
 
 // conn builds the frames of one connection as one copy sends them.
 type conn struct {
-	guest, client frametest.Addr
-	iss           uint32 // initial sequence number of this copy
-	ciss          uint32 // of the client
-	ts            uint32 // 0: no timestamps
-	partial       bool
+	vm, client frametest.Addr
+	iss        uint32 // initial sequence number of this copy
+	ciss       uint32 // of the client
+	ts         uint32 // 0: no timestamps
+	partial    bool
 }
 
 func (c *conn) opts() []byte {
@@ -561,7 +561,7 @@ func (c *conn) opts() []byte {
 
 // data is payload at stream offset off (0 is the first byte after the SYN).
 func (c *conn) data(off int, payload []byte, flags uint8, ack uint32, win uint16) []byte {
-	return frametest.TCP{Src: c.guest, Dst: c.client, Seq: c.iss + 1 + uint32(off), Ack: c.ciss + 1 + ack, Flags: flags | frame.ACK,
+	return frametest.TCP{Src: c.vm, Dst: c.client, Seq: c.iss + 1 + uint32(off), Ack: c.ciss + 1 + ack, Flags: flags | frame.ACK,
 		Window: win, Options: c.opts(), Payload: payload, Partial: c.partial}.Bytes()
 }
 
@@ -570,27 +570,27 @@ func (c *conn) synAck() []byte {
 	if c.ts != 0 {
 		o = frametest.SYNOptions(1460, 7, c.ts, 77)
 	}
-	return frametest.TCP{Src: c.guest, Dst: c.client, Seq: c.iss, Ack: c.ciss + 1, Flags: frame.SYN | frame.ACK, Window: 65000, Options: o,
+	return frametest.TCP{Src: c.vm, Dst: c.client, Seq: c.iss, Ack: c.ciss + 1, Flags: frame.SYN | frame.ACK, Window: 65000, Options: o,
 		Partial: c.partial}.Bytes()
 }
 
 // fromClient returns a client's segment. off is how many of the VM's bytes it acknowledges, and
 // piss is the initial sequence number that clients see.
 func (c *conn) fromClient(piss uint32, seq int, payload []byte, flags uint8, off int) []byte {
-	return frametest.TCP{Src: c.client, Dst: c.guest, Seq: c.ciss + 1 + uint32(seq), Ack: piss + 1 + uint32(off), Flags: flags | frame.ACK,
+	return frametest.TCP{Src: c.client, Dst: c.vm, Seq: c.ciss + 1 + uint32(seq), Ack: piss + 1 + uint32(off), Flags: flags | frame.ACK,
 		Window: 65000, Payload: payload}.Bytes()
 }
 
 func (c *conn) clientSYN() []byte {
-	return frametest.TCP{Src: c.client, Dst: c.guest, Seq: c.ciss, Flags: frame.SYN, Window: 65000,
+	return frametest.TCP{Src: c.client, Dst: c.vm, Seq: c.ciss, Flags: frame.SYN, Window: 65000,
 		Options: frametest.SYNOptions(1460, 7, 99, 0)}.Bytes()
 }
 
 // twins returns the same connection as each of the two copies has it.
 func twins(v6 bool, piss, siss, ciss uint32, ts bool) (p, s conn) {
-	p = conn{guest: frametest.A("192.0.2.10:80"), client: frametest.A("198.51.100.7:40000"), iss: piss, ciss: ciss}
+	p = conn{vm: frametest.A("192.0.2.10:80"), client: frametest.A("198.51.100.7:40000"), iss: piss, ciss: ciss}
 	if v6 {
-		p.guest, p.client = frametest.A("[2001:db8::10]:80"), frametest.A("[2001:db8:1::7]:40000")
+		p.vm, p.client = frametest.A("[2001:db8::10]:80"), frametest.A("[2001:db8:1::7]:40000")
 	}
 	s = p
 	s.iss = siss

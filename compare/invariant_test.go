@@ -13,7 +13,7 @@ import (
 // when that lies in it), acknowledgements, windows, blocks, closes, resets, repeated or out of
 // order.
 func drawSegment(rt *rapid.T, c *conn, data []byte, changed int) []byte {
-	t := frametest.TCP{Src: c.guest, Dst: c.client, Flags: frame.ACK, Window: uint16(rapid.SampledFrom([]int{0, 1, 500, 501, 65535}).Draw(rt, "win")),
+	t := frametest.TCP{Src: c.vm, Dst: c.client, Flags: frame.ACK, Window: uint16(rapid.SampledFrom([]int{0, 1, 500, 501, 65535}).Draw(rt, "win")),
 		Partial: c.partial}
 	from := rapid.IntRange(0, len(data)).Draw(rt, "from")
 	n := rapid.SampledFrom([]int{0, 0, 1, 5, 20}).Draw(rt, "len")
@@ -85,7 +85,7 @@ func chaos(rt *rapid.T, different bool) {
 			w.input(p.fromClient(p.iss, rapid.IntRange(0, 50).Draw(rt, "client seq"), []byte("x"), 0, rapid.IntRange(0, 60).Draw(rt, "client ack")))
 		case k == 13:
 			text := []byte(rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "text"))
-			buf := frametest.UDP(frametest.Link{}, p.guest, p.client, text, false)
+			buf := frametest.UDP(frametest.Link{}, p.vm, p.client, text, false)
 			if rapid.Bool().Draw(rt, "who") {
 				w.primary(buf)
 			} else {

@@ -174,10 +174,10 @@ func enqueue[T any](l lossyLine, rng *rand.Rand, q *[]timed[T], at int64, v T) {
 }
 
 var badLines = map[string]simConfig{
-	"loss":       {lossToGuest: 0.03, lossToClient: 0.01},
+	"loss":       {lossToVM: 0.03, lossToClient: 0.01},
 	"reordering": {line: lossyLine{reorder: 0.1}},
 	"duplicates": {line: lossyLine{duplicate: 0.1}},
-	"all three":  {lossToGuest: 0.05, lossToClient: 0.02, line: lossyLine{reorder: 0.05, duplicate: 0.05}},
+	"all three":  {lossToVM: 0.05, lossToClient: 0.02, line: lossyLine{reorder: 0.05, duplicate: 0.05}},
 }
 
 // TestInvariant20BadLineCostsNoCheckpoint: an upload into the VM, and a download through it.

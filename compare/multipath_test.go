@@ -16,7 +16,7 @@ func buildMultipath(c *conn, off int, payload string, flags uint8, ack uint32, f
 	if fill != 0 {
 		option = append([]byte{frame.OptionMPTCP, 12, 0x20, 3}, bytes.Repeat([]byte{fill}, 8)...)
 	}
-	return frametest.TCP{Src: c.guest, Dst: c.client, Seq: c.iss + 1 + uint32(off), Ack: c.ciss + 1 + ack, Flags: flags | frame.ACK,
+	return frametest.TCP{Src: c.vm, Dst: c.client, Seq: c.iss + 1 + uint32(off), Ack: c.ciss + 1 + ack, Flags: flags | frame.ACK,
 		Window: 900, Options: option, Payload: []byte(payload)}.Bytes()
 }
 

@@ -16,7 +16,7 @@ func TestSignedSegments(t *testing.T) {
 		w := protected(t, Config{Hold: 20 * time.Millisecond})
 		p, _ := twins(false, 1000000, 1000000, 70000, false)
 		segment := func(ack uint32) []byte {
-			return frametest.TCP{Src: p.guest, Dst: p.client, Seq: p.iss + 1, Ack: ack, Flags: frame.ACK, Window: 500, Options: option, Payload: []byte("hello")}.Bytes()
+			return frametest.TCP{Src: p.vm, Dst: p.client, Seq: p.iss + 1, Ack: ack, Flags: frame.ACK, Window: 500, Options: option, Payload: []byte("hello")}.Bytes()
 		}
 		w.secondary(segment(70001))
 		w.primary(segment(70001))

@@ -16,8 +16,8 @@ func TestErrorsAboutConnections(t *testing.T) {
 	w.open(&p, &s)
 	w.oracle.off = true // it compares the frames as they are
 	refusal := func(c *conn) []byte {
-		b := frametest.TCP{Src: c.client, Dst: c.guest, Seq: c.ciss + 1, Ack: c.iss + 1, Flags: frame.ACK, Options: frametest.TS(77, c.ts), Payload: []byte("question")}.Bytes()
-		return frametest.ICMP(frametest.Link{}, c.guest.IP, c.client.IP, 3, 13, append(make([]byte, 4), b[frame.VnetLen+14:]...))
+		b := frametest.TCP{Src: c.client, Dst: c.vm, Seq: c.ciss + 1, Ack: c.iss + 1, Flags: frame.ACK, Options: frametest.TS(77, c.ts), Payload: []byte("question")}.Bytes()
+		return frametest.ICMP(frametest.Link{}, c.vm.IP, c.client.IP, 3, 13, append(make([]byte, 4), b[frame.VnetLen+14:]...))
 	}
 	w.secondary(refusal(&s))
 	if kept := w.d.kept.tail; string(kept.Buf) != string(refusal(&s)) {

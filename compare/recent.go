@@ -25,8 +25,8 @@ func (r *recent[F]) findOutputSlot(p *frame.Parsed) **F {
 	return r.findSlotOf(&p.Dst, p.DstPort, p.SrcPort)
 }
 
-func (r *recent[F]) findSlotOf(peer *[16]byte, peerPort, guestPort uint16) **F {
-	h := binary.LittleEndian.Uint64(peer[8:]) + uint64(peerPort)<<16 + uint64(guestPort)
+func (r *recent[F]) findSlotOf(peer *[16]byte, peerPort, vmPort uint16) **F {
+	h := binary.LittleEndian.Uint64(peer[8:]) + uint64(peerPort)<<16 + uint64(vmPort)
 	// Fibonacci hashing spreads neighbouring keys.
 	return &r.at[h*0x9e3779b97f4a7c15>>r.shift]
 }

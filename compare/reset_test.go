@@ -28,7 +28,7 @@ func TestResetAtTakeover(t *testing.T) {
 		p, s := twins(false, 1000000, 5000000, next-1, false)
 		if c.refused {
 			syn := func(c *conn) []byte {
-				return frametest.TCP{Src: c.guest, Dst: c.client, Seq: c.iss, Flags: frame.SYN, Window: 65000}.Bytes()
+				return frametest.TCP{Src: c.vm, Dst: c.client, Seq: c.iss, Flags: frame.SYN, Window: 65000}.Bytes()
 			}
 			w.secondary(syn(&s))
 			w.primary(syn(&p))
@@ -36,7 +36,7 @@ func TestResetAtTakeover(t *testing.T) {
 		} else {
 			w.open(&p, &s)
 		}
-		w.input(frametest.TCP{Src: p.client, Dst: p.guest, Seq: c.seq, Ack: p.iss + 1, Flags: frame.RST | frame.ACK}.Bytes())
+		w.input(frametest.TCP{Src: p.client, Dst: p.vm, Seq: c.seq, Ack: p.iss + 1, Flags: frame.RST | frame.ACK}.Bytes())
 		if _, adjusted := w.d.Promote(w.now); len(adjusted) != 1 || adjusted[0].Closed != c.closed {
 			t.Errorf("%s: %+v, want one connection that is closed: %t", c.name, adjusted, c.closed)
 		}
@@ -48,7 +48,7 @@ func TestForeignReset(t *testing.T) {
 	w := protected(t, Config{Hold: 20 * time.Millisecond})
 	p, s := twins(false, 1000000, 5000000, 70000, false)
 	w.open(&p, &s)
-	w.input(frametest.TCP{Src: p.client, Dst: p.guest, Seq: p.ciss + 5000, Flags: frame.RST}.Bytes())
+	w.input(frametest.TCP{Src: p.client, Dst: p.vm, Seq: p.ciss + 5000, Flags: frame.RST}.Bytes())
 	w.primary(p.data(0, []byte("only the primary says this"), 0, 0, 500))
 	w.settle()
 	w.tick(time.Second)

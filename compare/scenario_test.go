@@ -384,7 +384,7 @@ func (s *scene) frame(who string, f []string) ([]byte, error) {
 	flag := func(key string) bool {
 		return slices.Contains(f[1:], key)
 	}
-	tc := frametest.TCP{Src: c.guest, Dst: c.client, Window: uint16(num("win", 500)), Flags: frame.ACK}
+	tc := frametest.TCP{Src: c.vm, Dst: c.client, Window: uint16(num("win", 500)), Flags: frame.ACK}
 	if n := num("ts", 0); n > 0 {
 		tc.Options = frametest.TS(uint32(n), 77)
 	}
@@ -397,7 +397,7 @@ func (s *scene) frame(who string, f []string) ([]byte, error) {
 	}
 	mine, peer := &c.iss, &c.ciss
 	if who == "client" {
-		tc.Src, tc.Dst, mine, peer = c.client, c.guest, &c.ciss, &c.iss
+		tc.Src, tc.Dst, mine, peer = c.client, c.vm, &c.ciss, &c.iss
 	}
 	off := func(i int) int {
 		if i < len(f) {

@@ -12,7 +12,7 @@ type router struct {
 
 // sendFromServer puts a segment of the server on the line.
 func (s *sim) sendFromServer(g segment) {
-	if s.rng.Float64() >= s.cfg.lossToGuest {
+	if s.rng.Float64() >= s.cfg.lossToVM {
 		enqueue(s.cfg.line, s.rng, &s.router.toVM, s.now+s.cfg.net, g)
 	}
 }

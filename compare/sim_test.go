@@ -245,7 +245,7 @@ type simConfig struct {
 	link         int64 // one way delay between the hosts
 	net          int64 // one way delay to the client
 	lossToClient float64
-	lossToGuest  float64 // before the tap: both copies miss it
+	lossToVM     float64 // before the tap: both copies miss it
 	lossToS      float64 // the secondary's tap drops it
 	line         lossyLine
 	routes       bool // the VM forwards the download of a far server; see sim_router_test.go
@@ -275,7 +275,7 @@ type sim struct {
 	up   []byte
 
 	toClient []timed[[]byte]
-	toGuest  []timed[segment] // at host A
+	toVM     []timed[segment] // at host A
 	toBlink  []timed[any]     // mirrored input and messages, one order
 	toAlink  []timed[upward]
 	toS, toP []timed[segment]
@@ -368,7 +368,7 @@ func (s *sim) frameOf(c *conn, g segment, other bool) []byte {
 	if g.n > 1448 {
 		gso = 1448
 	}
-	return frametest.TCP{Src: c.guest, Dst: c.client, Seq: c.iss + 1 + uint32(g.seq), Ack: c.ciss + 1 + uint32(g.ack), Flags: flags,
+	return frametest.TCP{Src: c.vm, Dst: c.client, Seq: c.iss + 1 + uint32(g.seq), Ack: c.ciss + 1 + uint32(g.ack), Flags: flags,
 		Window: uint16(g.win >> 7), Options: opts, Payload: pay, Partial: c.partial, GSO: gso}.Bytes()
 }
 
@@ -427,10 +427,10 @@ func due[T any](q *[]timed[T], now int64, f func(T)) {
 
 // say sends a client's segment.
 func (s *sim) clientSays(g segment) {
-	if s.rng.Float64() < s.cfg.lossToGuest {
+	if s.rng.Float64() < s.cfg.lossToVM {
 		return
 	}
-	enqueue(s.cfg.line, s.rng, &s.toGuest, s.now+s.cfg.net, g)
+	enqueue(s.cfg.line, s.rng, &s.toVM, s.now+s.cfg.net, g)
 }
 
 // headers is g as Input sees it.
@@ -441,7 +441,7 @@ func (s *sim) headers(g segment) *frame.Parsed {
 		flags |= frame.FIN
 	}
 	var p frame.Parsed
-	frame.Parse(frametest.TCP{Src: c.client, Dst: c.guest, Seq: c.ciss + 1 + uint32(g.seq), Ack: s.p.iss + 1 + uint32(g.ack), Flags: flags,
+	frame.Parse(frametest.TCP{Src: c.client, Dst: c.vm, Seq: c.ciss + 1 + uint32(g.seq), Ack: s.p.iss + 1 + uint32(g.ack), Flags: flags,
 		Window: 65000, Payload: make([]byte, g.n)}.Bytes(), &p)
 	return &p
 }
@@ -454,7 +454,7 @@ func (s *sim) tick() {
 	}
 	s.w.now = max(s.w.now, int64(time.Second)+s.now*1000) // a world begins at 1 s
 	w := s.w
-	due(&s.toGuest, s.now, func(g segment) {
+	due(&s.toVM, s.now, func(g segment) {
 		w.e.Input(w.now, s.headers(g))
 		w.e.Notify(w.now)
 		w.collect()
@@ -496,7 +496,7 @@ func (s *sim) tick() {
 		s.flushLinks()
 	})
 	due(&s.toClient, s.now, s.clientTakes)
-	s.tickGuests()
+	s.tickVMs()
 	s.client()
 	w.e.Tick(w.now)
 	w.collect()
@@ -521,7 +521,7 @@ func (s *sim) unprotectedTick() {
 	w := s.w
 	if !s.promoted {
 		s.promoted = true
-		s.toGuest, s.toP, s.toAlink = nil, nil, nil
+		s.toVM, s.toP, s.toAlink = nil, nil, nil
 		for _, x := range s.toBlink { // had left A before its end
 			if m, ok := x.v.(Message); ok {
 				w.d.Message(&m)
@@ -551,22 +551,22 @@ func (s *sim) unprotectedTick() {
 		w.noLoans()
 	}
 	s.giveAgain(false)
-	due(&s.toGuest, s.now, func(g segment) { s.giveToSecondary(g, s.speakSegment) })
+	due(&s.toVM, s.now, func(g segment) { s.giveToSecondary(g, s.speakSegment) })
 	due(&s.toS, s.now, func(g segment) { s.giveToSecondary(g, s.speakSegment) })
 	due(&s.toClient, s.now, s.clientTakes)
-	s.tickGuests()
+	s.tickVMs()
 	s.client()
 }
 
-func (s *sim) tickGuests() {
+func (s *sim) tickVMs() {
 	switch {
 	case s.cfg.routes:
 		s.tickRouter()
 	case s.promoted:
-		s.guest(&s.S, s.speakSegment)
+		s.vm(&s.S, s.speakSegment)
 	default:
-		if s.guest(&s.P, s.fromP); s.ckpt == 0 {
-			s.guest(&s.S, s.fromS)
+		if s.vm(&s.P, s.fromP); s.ckpt == 0 {
+			s.vm(&s.S, s.fromS)
 		}
 	}
 }
@@ -595,7 +595,7 @@ func (s *sim) speak(buf []byte) {
 	s.toClient = append(s.toClient, timed[[]byte]{s.now + s.cfg.net, buf})
 }
 
-func (s *sim) guest(e *tcpEnd, say func(segment)) {
+func (s *sim) vm(e *tcpEnd, say func(segment)) {
 	n := s.cfg.slowRead
 	if n == 0 {
 		n = 1 << 20
@@ -715,15 +715,15 @@ func TestProgress(t *testing.T) {
 		"download, no delay":     {download: 200000, upload: 100},
 		"download, far client":   {download: 160000, upload: 100, lag: 500, link: 100, net: 20000},
 		"download, slow link":    {download: 160000, upload: 100, lag: 500, link: 5000, net: 1000},
-		"download, lossy":        {download: 160000, upload: 100, lag: 500, link: 100, net: 1000, lossToClient: 0.03, lossToGuest: 0.03},
+		"download, lossy":        {download: 160000, upload: 100, lag: 500, link: 100, net: 1000, lossToClient: 0.03, lossToVM: 0.03},
 		"upload":                 {download: 32, upload: 200000, lag: 500, link: 100, net: 1000},
 		"upload, secondary late": {download: 32, upload: 200000, lag: 8000, link: 100, net: 1000},
-		"upload, lossy":          {download: 32, upload: 200000, lag: 500, link: 100, net: 1000, lossToClient: 0.03, lossToGuest: 0.03},
+		"upload, lossy":          {download: 32, upload: 200000, lag: 500, link: 100, net: 1000, lossToClient: 0.03, lossToVM: 0.03},
 		"upload, S loses input":  {download: 32, upload: 200000, lag: 500, link: 100, net: 1000, lossToS: 0.02},
 		"upload, slow reader":    {download: 32, upload: 200000, lag: 500, link: 100, net: 1000, slowRead: 300},
 		"echo":                   {download: -1, upload: 200000, lag: 500, link: 100, net: 1000},
-		"echo, lossy":            {download: -1, upload: 100000, lag: 500, link: 100, net: 1000, lossToClient: 0.03, lossToGuest: 0.03, lossToS: 0.01},
-		"primary late, lossy":    {download: 160000, upload: 1000, lagP: 3000, lag: 300, link: 100, net: 1000, lossToClient: 0.02, lossToGuest: 0.02},
+		"echo, lossy":            {download: -1, upload: 100000, lag: 500, link: 100, net: 1000, lossToClient: 0.03, lossToVM: 0.03, lossToS: 0.01},
+		"primary late, lossy":    {download: 160000, upload: 1000, lagP: 3000, lag: 300, link: 100, net: 1000, lossToClient: 0.02, lossToVM: 0.02},
 		"primary loses input":    {download: 32, upload: 200000, lag: 500, lagP: 500, link: 100, net: 1000, lossToA: 0.02},
 		"primary late":           {download: 200000, upload: 100, lagP: 3000, lag: 300, link: 100, net: 1000},
 		"primary late, echo":     {download: -1, upload: 200000, lagP: 3000, lag: 300, link: 100, net: 1000},
@@ -749,11 +749,11 @@ func TestInvariant6CheckpointHealsEverything(t *testing.T) {
 			checkpointAt: []int64{1000, 6000, 9000, 9500, 14000, 20000, 30000}},
 		"upload, periodic": {download: 32, upload: 200000, lag: 500, lagP: 500, link: 100, net: 1000,
 			checkpointAt: []int64{1000, 6000, 9000, 9500, 14000, 20000, 30000}},
-		"echo, lossy, periodic": {download: -1, upload: 100000, lag: 500, lagP: 500, link: 100, net: 1000, lossToClient: 0.02, lossToGuest: 0.02,
+		"echo, lossy, periodic": {download: -1, upload: 100000, lag: 500, lagP: 500, link: 100, net: 1000, lossToClient: 0.02, lossToVM: 0.02,
 			lossToS: 0.01, checkpointAt: []int64{1000, 6000, 12000, 50000, 100000, 300000}},
 		"streams differ": {download: 160000, upload: 100, lag: 500, lagP: 500, link: 100, net: 1000, differAt: 123456},
 		"streams differ, lossy": {download: 160000, upload: 100, lag: 500, lagP: 500, link: 100, net: 1000, differAt: 123456,
-			lossToClient: 0.02, lossToGuest: 0.02},
+			lossToClient: 0.02, lossToVM: 0.02},
 	}
 	for name, cfg := range runs {
 		t.Run(name, func(t *testing.T) {
@@ -778,7 +778,7 @@ func TestInvariant4TakeoverKeepsTheStream(t *testing.T) {
 		"download":        {download: 160000, upload: 100, lag: 500, lagP: 300, link: 100, net: 1000},
 		"upload":          {download: 32, upload: 200000, lag: 500, lagP: 300, link: 100, net: 1000},
 		"echo":            {download: -1, upload: 200000, lag: 500, lagP: 300, link: 100, net: 1000},
-		"echo, lossy":     {download: -1, upload: 100000, lag: 500, link: 100, net: 1000, lossToClient: 0.02, lossToGuest: 0.02, lossToS: 0.01},
+		"echo, lossy":     {download: -1, upload: 100000, lag: 500, link: 100, net: 1000, lossToClient: 0.02, lossToVM: 0.02, lossToS: 0.01},
 		"with checkpoint": {download: 160000, upload: 1000, lag: 500, lagP: 300, link: 100, net: 1000, checkpointAt: []int64{4000}},
 	}
 	for name, cfg := range runs {
@@ -814,7 +814,7 @@ func randomRun(seed uint64) simConfig {
 		return r.Float64() * p
 	}
 	cfg := simConfig{seed: seed, log: seed&1 != 0, v6: r.IntN(2) == 0, ts: r.IntN(3) > 0, lag: r.Int64N(4000), lagP: r.Int64N(4000), link: 50 + r.Int64N(1000), net: 200 + r.Int64N(5000),
-		lossToClient: maybe(0.03), lossToGuest: maybe(0.03), lossToS: maybe(0.02), lossToA: maybe(0.02)}
+		lossToClient: maybe(0.03), lossToVM: maybe(0.03), lossToS: maybe(0.02), lossToA: maybe(0.02)}
 	switch r.IntN(3) {
 	case 0:
 		cfg.download, cfg.upload = r.IntN(120000), 100

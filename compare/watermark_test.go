@@ -14,9 +14,9 @@ import (
 // they leave, also long after a datagram that is never released: here the primary did not get the
 // first request.
 func TestWatermarkFar(t *testing.T) {
-	guest, client := frametest.A("192.0.2.10:53"), frametest.A("198.51.100.7:1000")
+	vm, client := frametest.A("192.0.2.10:53"), frametest.A("198.51.100.7:1000")
 	say := func(id int) []byte {
-		return frametest.UDP(frametest.Link{ID: uint16(id)}, guest, client, []byte(fmt.Sprintf("answer %d", id)), false)
+		return frametest.UDP(frametest.Link{ID: uint16(id)}, vm, client, []byte(fmt.Sprintf("answer %d", id)), false)
 	}
 	rapid.Check(t, func(rt *rapid.T) {
 		w := protected(rt, Config{})

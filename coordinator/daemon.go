@@ -44,8 +44,8 @@ type Options struct {
 	Log      zerolog.Logger
 	Platform platform.Platform // nil: the real host
 	Witness  roster.Witness    // nil: the witness that the configuration names
-	// WithGuests also shuts the VMs down when the daemon is stopped.
-	WithGuests bool
+	// WithVMs also shuts the VMs down when the daemon is stopped.
+	WithVMs bool
 	// Heartbeats is the command of a process that exchanges the heartbeats (see
 	// heartbeat.ProcessMain); empty: a thread of this process does.
 	Heartbeats []string
@@ -144,9 +144,9 @@ func NewDaemon(opt Options) (*Daemon, error) {
 	return d, nil
 }
 
-// Stop asks Run to end. withGuests also shuts down the VMs whose primary is on this host.
-func (d *Daemon) Stop(withGuests bool) {
-	d.quitOnce.Do(func() { d.quit <- withGuests })
+// Stop asks Run to end. withVMs also shuts down the VMs whose primary is on this host.
+func (d *Daemon) Stop(withVMs bool) {
+	d.quitOnce.Do(func() { d.quit <- withVMs })
 }
 
 // Run runs the daemon until ctx ends or Stop is called. A VM whose primary is on this host keeps
@@ -168,7 +168,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	d.log.Info().Str("node", d.cfg.Node).Str("version", d.opt.Version).Str("listen", d.cfg.Listen).
 		Str("api", d.cfg.API.Socket).Int("pairs", len(d.roster.Drivers())).Msg("colod runs")
 	stopWatch := d.feedSystemd()
-	withGuests := d.opt.WithGuests
+	withVMs := d.opt.WithVMs
 	select {
 	case <-ctx.Done():
 		if d.opt.HostEnds != nil && d.opt.HostEnds(context.Background()) {
@@ -177,17 +177,17 @@ func (d *Daemon) Run(ctx context.Context) error {
 			}
 		}
 	case w := <-d.quit:
-		withGuests = withGuests || w
+		withVMs = withVMs || w
 		d.reachable.Store(true) // a deliberate stop, and not a restart by systemd
 	}
 	d.opt.Notify("STOPPING=1")
 	// The VMs' grace periods limit the wait, and may be longer than TimeoutStopSec=.
-	if withGuests {
+	if withVMs {
 		d.opt.Notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (time.Hour + time.Minute).Microseconds()))
 	}
-	d.log.Info().Bool("with_guests", withGuests).Msg("colod is being stopped")
+	d.log.Info().Bool("with_guests", withVMs).Msg("colod is being stopped")
 	began := time.Now()
-	d.restDrivers(withGuests)
+	d.restDrivers(withVMs)
 	stopWatch()
 	err := d.close()
 	d.log.Info().Dur("took_ms", time.Since(began)).Msg("colod has ended")
@@ -292,9 +292,9 @@ func wake(ch chan<- struct{}) {
 	}
 }
 
-// restDrivers prepares all drivers for the end of the daemon. withGuests also shuts down the VMs
+// restDrivers prepares all drivers for the end of the daemon. withVMs also shuts down the VMs
 // whose primary is on this host.
-func (d *Daemon) restDrivers(withGuests bool) {
+func (d *Daemon) restDrivers(withVMs bool) {
 	for _, host := range d.peers.Names() {
 		// If the other host is dead, its loss must be reported first. Otherwise a secondary on this
 		// host would end what may be the VM's last copy.
@@ -304,7 +304,7 @@ func (d *Daemon) restDrivers(withGuests bool) {
 	d.roster.EndChanges()
 	var wg sync.WaitGroup
 	for _, drv := range d.roster.Drivers() {
-		wg.Go(func() { drv.Rest(withGuests) })
+		wg.Go(func() { drv.Rest(withVMs) })
 	}
 	wg.Wait()
 }

@@ -24,10 +24,10 @@ func (p *testPair) endHost(name string) {
 func TestHostEnds(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 	p.hosts["a"].stop(t)
 	p.awaitState("b", "standby", "none")
-	if !guest.Lives() {
+	if !qemu.Lives() {
 		t.Fatal("a stop of colod has ended the guest")
 	}
 	p.start("a")
@@ -43,9 +43,9 @@ func TestHostEnds(t *testing.T) {
 	}
 }
 
-// TestHostOfLoneGuestEnds: a VM that no other host can take is shut down, and is started again with
+// TestHostOfLoneVMEnds: a VM that no other host can take is shut down, and is started again with
 // its host.
-func TestHostOfLoneGuestEnds(t *testing.T) {
+func TestHostOfLoneVMEnds(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.start("a")

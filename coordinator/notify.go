@@ -20,7 +20,7 @@ import (
 func (d *Daemon) openNotify() {
 	var board noticeBoard
 	notifier := notify.Start(notify.Options{
-		Config: &d.roster.Applied().Notify, Host: d.cfg.Node, StateDir: d.cfg.StateDir, Log: d.log, Look: func() []notify.Guest { return d.lookAtGuests(&board) },
+		Config: &d.roster.Applied().Notify, Host: d.cfg.Node, StateDir: d.cfg.StateDir, Log: d.log, Look: func() []notify.VM { return d.lookAtVMs(&board) },
 		Snapshot: d.server.LastSnapshot, IsTrial: trial.Is, Judge: func() []api.PairStatus { return d.server.Judge().Pairs },
 	})
 	d.notifier.Store(notifier)
@@ -45,7 +45,7 @@ func (d *Daemon) TestNotify(ctx context.Context) ([]api.NotifyTry, error) {
 	return d.notifier.Load().Test(ctx)
 }
 
-// noticeBoard caches what lookAtGuests has last read from the registry and the timeline.
+// noticeBoard caches what lookAtVMs has last read from the registry and the timeline.
 type noticeBoard struct {
 	asked  time.Time // when the VMs were read from the registry
 	vms    []registry.Pair
@@ -56,9 +56,9 @@ type noticeBoard struct {
 // aliveFor is how long a host counts as alive after its last entry in the registry.
 const aliveFor = 3 * registryEvery
 
-// lookAtGuests returns the condition of each VM as this host sees it, for package notify.
-func (d *Daemon) lookAtGuests(board *noticeBoard) []notify.Guest {
-	var all []notify.Guest
+// lookAtVMs returns the condition of each VM as this host sees it, for package notify.
+func (d *Daemon) lookAtVMs(board *noticeBoard) []notify.VM {
+	var all []notify.VM
 	if d.timeline.Digest() != board.digest {
 		list := d.timeline.All()
 		board.digest, board.events = list.Digest, map[string][]timeline.Entry{}
@@ -73,7 +73,7 @@ func (d *Daemon) lookAtGuests(board *noticeBoard) []notify.Guest {
 		if trial.Is(st.Pair) || st.Problem != "" {
 			continue
 		}
-		g := health.DescribeGuest(time.Now(), &st, status.Supervision, d.peers.ListViews(st.Pair))
+		g := health.DescribeVM(time.Now(), &st, status.Supervision, d.peers.ListViews(st.Pair))
 		if r := d.registry; g.Ours && g.Condition == notify.NotServed && r != nil {
 			// The VM may run on a host that has no connection to this host, so ask the registry.
 			if time.Since(board.asked) > registryEvery {
@@ -91,7 +91,7 @@ func (d *Daemon) lookAtGuests(board *noticeBoard) []notify.Guest {
 					}
 				}
 			}
-			g = health.DescribeGuest(time.Now(), &st, status.Supervision, append(views, d.peers.ListViews(st.Pair)...))
+			g = health.DescribeVM(time.Now(), &st, status.Supervision, append(views, d.peers.ListViews(st.Pair)...))
 		}
 		g.Events = board.events[st.Pair]
 		all = append(all, g)

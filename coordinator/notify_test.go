@@ -57,7 +57,7 @@ func TestMessages(t *testing.T) {
 		t.Helper()
 		select {
 		case m := <-got:
-			if len(m.Events) != 1 || m.Events[0].Event != kind || m.Events[0].Host != host || m.Events[0].Guest != "g" || m.Host != "b" || !strings.Contains(m.Events[0].Reason, reason) {
+			if len(m.Events) != 1 || m.Events[0].Event != kind || m.Events[0].Host != host || m.Events[0].VM != "g" || m.Host != "b" || !strings.Contains(m.Events[0].Reason, reason) {
 				t.Fatalf("got %+v, want %s from b, since %q", m, kind, reason)
 			}
 			if v := m.Events[0].Verdict; v == nil || !strings.Contains(m.Text, "\nState: "+v.Word+". "+v.Why) {

@@ -66,7 +66,7 @@ var apiTypes = map[string]any{
 	"Overview": api.Overview{}, "GuestDetails": api.GuestDetails{},
 	"TrialRequest": api.TrialRequest{}, "TrialLook": api.TrialLook{}, "Trial": api.Trial{},
 	"StopRequest": struct {
-		WithGuests bool `json:"with_guests"`
+		WithVMs bool `json:"with_guests"`
 	}{},
 	"RecordRequest": struct {
 		For  string `json:"for"`

@@ -120,12 +120,12 @@ func TestReloadTouchesOnlyWhatItNames(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheGuest: an entry that needs a new secondary costs the VM neither its primary's
+// TestReloadKeepsTheVM: an entry that needs a new secondary costs the VM neither its primary's
 // QEMU nor a later takeover, also if both hosts reload at once.
-func TestReloadKeepsTheGuest(t *testing.T) {
+func TestReloadKeepsTheVM(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	st, guest := p.awaitProtection("g", 0), p.QEMU("a")
+	st, qemu := p.awaitProtection("g", 0), p.QEMU("a")
 	for i := range 5 {
 		p.EntryYAML = fmt.Sprintf("    state: {encryption: %s}\n", []string{"plain", "tls"}[i%2])
 		done := make(chan error, len(p.hosts))
@@ -139,12 +139,12 @@ func TestReloadKeepsTheGuest(t *testing.T) {
 		for range p.hosts {
 			must.OK(t, <-done)
 		}
-		if st = p.awaitProtection("g", st.Generation); st.Speaker != "a" || p.QEMU("a") != guest || !guest.Lives() {
+		if st = p.awaitProtection("g", st.Generation); st.Speaker != "a" || p.QEMU("a") != qemu || !qemu.Lives() {
 			t.Fatalf("the guest was moved or started anew: %+v\n%s", st, p.hosts["a"].log)
 		}
 	}
 	copied := p.QEMU("b")
-	guest.Die("lost")
+	qemu.Die("lost")
 	p.protected("b", "a")
 	if p.QEMU("b") != copied {
 		t.Error("the guest was started anew")
@@ -249,13 +249,13 @@ func TestReloadOnASpare(t *testing.T) {
 	p.start("c")
 	p.start("a")
 	p.protected("a", "c")
-	before, guest := p.awaitState("a", "protected", "speaker"), p.QEMU("a")
+	before, qemu := p.awaitState("a", "protected", "speaker"), p.QEMU("a")
 	p.HostNames = []string{"a", "b", "c"}
 	if changes := p.reload("c", ""); len(changes) == 0 || changes[0].Kind != api.ConfigAdded || !changes[0].Applied {
 		t.Fatalf("%+v", changes)
 	}
 	p.await("a", "protection by the new entry", func(s api.PairStatus) bool { return s.State == "protected" && s.Generation > before.Generation })
-	if tap := p.hosts["c"].daemon.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.QEMU("a") != guest {
+	if tap := p.hosts["c"].daemon.roster.Driver("g").Config().Network.Tap; tap != "vm0" || p.QEMU("a") != qemu {
 		t.Errorf("the tap is %s, or the guest was started anew", tap)
 	}
 	if _, err := os.Stat(filepath.Join(p.hosts["c"].cfg.StateDir, "guests", "g")); !os.IsNotExist(err) {

@@ -94,9 +94,9 @@ func waysOut(t *testing.T, p *testPair, n *testHost) map[string][]string {
 	return found
 }
 
-// TestSecretsOfTheGuest: what the two copies have sent can be read only where reports.payload
+// TestSecretsOfTheVM: what the two copies have sent can be read only where reports.payload
 // allows it.
-func TestSecretsOfTheGuest(t *testing.T) {
+func TestSecretsOfTheVM(t *testing.T) {
 	t.Parallel()
 	for _, payload := range []string{"full", "redact", "none"} {
 		t.Run(payload, func(t *testing.T) {

@@ -98,7 +98,7 @@ func TestChangesAtOnce(t *testing.T) {
 	p.startEtcd()
 	p.start("a")
 	p.start("b")
-	before, guest := p.awaitProtection("g", 0), p.QEMU("a")
+	before, qemu := p.awaitProtection("g", 0), p.QEMU("a")
 	var wg sync.WaitGroup
 	for host, rule := range map[string]string{"a": "{name: a, port: 1, header: Date}", "b": "{name: b, port: 2, header: Date}"} {
 		wg.Go(func() {
@@ -114,7 +114,7 @@ func TestChangesAtOnce(t *testing.T) {
 			return d != nil && len(d.Config().Tolerances) == 2
 		})
 	}
-	if st := p.awaitProtection("g", 0); st.Generation != before.Generation || p.QEMU("a") != guest {
+	if st := p.awaitProtection("g", 0); st.Generation != before.Generation || p.QEMU("a") != qemu {
 		t.Error("the guest was copied or started anew")
 	}
 }
@@ -238,8 +238,8 @@ func TestReloadIsCheckedLikeSet(t *testing.T) {
 	}
 }
 
-// TestPausedGuestIsNotDisturbed: a new driver would resume it. A pending setting needs none.
-func TestPausedGuestIsNotDisturbed(t *testing.T) {
+// TestPausedVMIsNotDisturbed: a new driver would resume it. A pending setting needs none.
+func TestPausedVMIsNotDisturbed(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpPause, api.OpRequest{})
@@ -270,9 +270,9 @@ func TestSpareGetsSettings(t *testing.T) {
 	p.awaitValue("c", "g", "mode", "lockstep")
 }
 
-// TestImagesGoWithTheGuest: each host deletes its own images, and only once. So does a host that
+// TestImagesGoWithTheVM: each host deletes its own images, and only once. So does a host that
 // was off.
-func TestImagesGoWithTheGuest(t *testing.T) {
+func TestImagesGoWithTheVM(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
 	a := p.hosts["a"]

@@ -47,9 +47,9 @@ func TestStopKeepsConnections(t *testing.T) {
 	}
 }
 
-// TestStopWithGuests: a daemon that is stopped with its VMs does not touch those whose primary is
+// TestStopWithVMs: a daemon that is stopped with its VMs does not touch those whose primary is
 // on another host. VMs whose primary is on its own host are shut down, and no host takes them over.
-func TestStopWithGuests(t *testing.T) {
+func TestStopWithVMs(t *testing.T) {
 	t.Parallel()
 	p := newTestPair(t)
 	p.HostNames = []string{"a", "b", "c"}
@@ -67,7 +67,7 @@ func TestStopWithGuests(t *testing.T) {
 	}
 	second := p.await("a", "protection", func(s api.PairStatus) bool { return s.State == "protected" }).Standby
 	third := map[string]string{"b": "c", "c": "b"}[second]
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 	p.awaitState(third, "standby", "none")
 	stop(third)
 	if st := p.awaitState("a", "protected", "speaker"); st.Standby != second {
@@ -75,7 +75,7 @@ func TestStopWithGuests(t *testing.T) {
 	}
 	stop(second)
 	p.awaitState("a", "solo", "speaker")
-	if p.QEMU("a") != guest {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 	p.start(third)
@@ -121,11 +121,11 @@ func TestStopWithoutWitness(t *testing.T) {
 			}
 			b := p.start("b")
 			p.protected("a", "b")
-			guest, copied := p.QEMU("a"), p.QEMU("b")
+			qemu, copied := p.QEMU("a"), p.QEMU("b")
 			unknown.away.Store(true)
 			close(failing.away)
 			a.stop(t)
-			if calls := a.plat.PathCalls(); !slices.Contains(calls, "pass") || !guest.Lives() {
+			if calls := a.plat.PathCalls(); !slices.Contains(calls, "pass") || !qemu.Lives() {
 				t.Fatalf("the guest is not reachable: path %q\n%s", calls, a.log)
 			}
 			if copied.Lives() {
@@ -145,7 +145,7 @@ func TestStopWithoutWitness(t *testing.T) {
 			}
 			unknown.away.Store(false)
 			p.protected("a", "b")
-			if p.QEMU("a") != guest {
+			if p.QEMU("a") != qemu {
 				t.Error("the guest was started anew")
 			}
 		})
@@ -164,7 +164,7 @@ func TestSecondaryStopsWithoutWitness(t *testing.T) {
 	p.start("a")
 	b := p.start("b")
 	p.protected("a", "b")
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 	arb.away.Store(true)
 	b.stop(t)
 	if st := p.awaitState("a", "solo", "speaker"); st.Standby != "b" {
@@ -180,7 +180,7 @@ func TestSecondaryStopsWithoutWitness(t *testing.T) {
 	}
 	arb.away.Store(false)
 	p.protected("a", "b")
-	if p.QEMU("a") != guest {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 }

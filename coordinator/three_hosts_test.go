@@ -42,11 +42,11 @@ func TestThreeHosts(t *testing.T) {
 	second := st.Standby
 	third := map[string]string{"b": "c", "c": "b"}[second]
 	p.awaitState(third, "standby", "none")
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 	p.hosts[second].stop(t)
 	p.await("a", "protection by the third node", func(s api.PairStatus) bool { return s.State == "protected" && s.Standby == third })
 	p.awaitState(third, "protected", "secondary")
-	if p.QEMU("a") != guest {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 	copied := p.QEMU(third)
@@ -314,7 +314,7 @@ func TestFencing(t *testing.T) {
 func TestPlannedOperations(t *testing.T) {
 	t.Parallel()
 	p := newProtectedPair(t)
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 	do := func(host string, op pair.Op, req api.OpRequest) *api.PairStatus {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -333,7 +333,7 @@ func TestPlannedOperations(t *testing.T) {
 	p.await("a", "the guest going on", func(s api.PairStatus) bool { return !s.Paused && s.State == "protected" })
 	do("a", pair.OpReboot, api.OpRequest{})
 	p.protected("a", "b")
-	if p.QEMU("a") != guest {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 	for req, want := range map[api.OpRequest]string{

@@ -239,13 +239,13 @@ func TestReturningHostKnowsMore(t *testing.T) {
 	})
 	p.ask("a", pair.OpStart)
 	p.awaitState("a", "solo", "speaker")
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 
 	p.start("b")
 	p.mustRefuse("b", false, "it knows a newer state of g")
 	p.mustAccept("b", true, "b")
 	p.protected("a", "b")
-	if p.QEMU("a") != guest {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 }
@@ -291,10 +291,10 @@ func TestNewHostAndNewWitness(t *testing.T) {
 	must.OK(t, os.RemoveAll(p.hosts["b"].cfg.StateDir))
 	p.start("b")
 	p.readRecord("b")
-	guest := p.QEMU("a")
+	qemu := p.QEMU("a")
 	p.mustAccept("b", false, "a", "b")
 	p.protected("a", "b")
-	if p.QEMU("a") != guest {
+	if p.QEMU("a") != qemu {
 		t.Error("the guest was started anew")
 	}
 }

@@ -29,7 +29,7 @@ func TestTwoWitnesses(t *testing.T) {
 			p := newTestPair(t)
 			a := p.start("a")
 			p.awaitState("a", "solo", "speaker")
-			guest := p.QEMU("a")
+			qemu := p.QEMU("a")
 
 			wrong := filepath.Join(p.Dir, "wrong")
 			f, err := witness.OpenFile(wrong)
@@ -56,7 +56,7 @@ func TestTwoWitnesses(t *testing.T) {
 			if _, err := a.client.Ask(t.Context(), "g", pair.OpProtect, 0); err == nil || !strings.Contains(err.Error(), "b "+why+" host a") {
 				t.Errorf("protect: %v", err)
 			}
-			if b.role() == "solo" || b.role() == "primary" || !guest.Lives() || p.QEMU("a") != guest {
+			if b.role() == "solo" || b.role() == "primary" || !qemu.Lives() || p.QEMU("a") != qemu {
 				t.Error("the guest runs on the other node")
 			}
 
@@ -69,7 +69,7 @@ func TestTwoWitnesses(t *testing.T) {
 			must.OK(t, os.Remove(kept))
 			p.start("b")
 			p.protected("a", "b")
-			if p.QEMU("a") != guest {
+			if p.QEMU("a") != qemu {
 				t.Error("the guest was started anew")
 			}
 		})
@@ -85,7 +85,7 @@ func TestReplacedWitness(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.protected("b", "a")
-	guest := p.QEMU("b")
+	qemu := p.QEMU("b")
 	for _, n := range []string{"a", "b"} {
 		p.hosts[n].stop(t)
 	}
@@ -94,7 +94,7 @@ func TestReplacedWitness(t *testing.T) {
 	kept := filepath.Join(b.cfg.StateDir, keptWitness)
 	p.await("b", "a word about the kept identity", func(api.PairStatus) bool { return strings.Contains(b.log.String(), "remove "+kept) })
 	b.stop(t)
-	if !guest.Lives() {
+	if !qemu.Lives() {
 		t.Fatal("the guest was ended")
 	}
 	for _, n := range []string{"a", "b"} {
@@ -104,7 +104,7 @@ func TestReplacedWitness(t *testing.T) {
 	p.awaitState("b", "solo", "speaker")
 	p.start("a")
 	p.protected("b", "a")
-	if p.QEMU("b") != guest {
+	if p.QEMU("b") != qemu {
 		t.Error("the guest was started anew")
 	}
 }

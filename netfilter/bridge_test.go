@@ -129,7 +129,7 @@ func TestPortSettingsMove(t *testing.T) {
 	plain := portOf(t, s, "vm0")
 	s.ip(t, "bridge", "link", "set", "dev", "vm0", "isolated", "on", "hairpin", "on", "cost", "77", "priority", "9", "learning", "off",
 		"flood", "off", "mcast_flood", "off", "neigh_suppress", "on", "guard", "on", "fastleave", "on")
-	s.ip(t, "bridge", "fdb", "replace", guestMAC, "dev", "vm0", "master", "static")
+	s.ip(t, "bridge", "fdb", "replace", vmMAC, "dev", "vm0", "master", "static")
 	s.ip(t, "bridge", "mdb", "add", "dev", "br0", "port", "vm0", "grp", "239.1.1.1", "permanent")
 	s.ip(t, "bridge", "mdb", "add", "dev", "br0", "port", "vm0", "grp", "ff0e::7", "temp")
 	want := portOf(t, s, "vm0")
@@ -138,7 +138,7 @@ func TestPortSettingsMove(t *testing.T) {
 	}
 	address := func(dev string) {
 		t.Helper()
-		if out := s.run(t, "bridge", "fdb", "show", "br", "br0"); !strings.Contains(out, fmt.Sprintf("%s dev %s master br0 static", guestMAC, dev)) {
+		if out := s.run(t, "bridge", "fdb", "show", "br", "br0"); !strings.Contains(out, fmt.Sprintf("%s dev %s master br0 static", vmMAC, dev)) {
 			t.Errorf("the guest's address is not behind %s:\n%s", dev, out)
 		}
 		out := s.run(t, "bridge", "mdb", "show", "dev", "br0")
@@ -173,9 +173,9 @@ func TestPortSettingsMove(t *testing.T) {
 	}
 }
 
-// TestIsolatedGuestStaysIsolated: a neighbour that may not reach the VM cannot, in the path and
+// TestIsolatedVMStaysIsolated: a neighbour that may not reach the VM cannot, in the path and
 // after it.
-func TestIsolatedGuestStaysIsolated(t *testing.T) {
+func TestIsolatedVMStaysIsolated(t *testing.T) {
 	s := onBridge(t)
 	other := netnstest.New(t, "other")
 	netnstest.Veth(other, "eth0", s.host, "port1")
@@ -186,7 +186,7 @@ func TestIsolatedGuestStaysIsolated(t *testing.T) {
 	}
 	check := func(when string) {
 		t.Helper()
-		l := s.guest.Listen("192.0.2.2:0")
+		l := s.vmNS.Listen("192.0.2.2:0")
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		if c, err := s.client.Dial(ctx, "tcp", l.Addr().String()); err != nil {
@@ -286,7 +286,7 @@ func TestJoinAndBack(t *testing.T) {
 		t.Errorf("a guest that must not speak joins the bridge: %v", err)
 	}
 	setMode(t, p, netfilter.Pass)
-	ends := connected(t, s.client, s.guest, "192.0.2.2")
+	ends := connected(t, s.client, s.vmNS, "192.0.2.2")
 	silence := talk(t, ends)
 	for range 3 {
 		if _, err := p.Join(); err != nil {
@@ -312,7 +312,7 @@ func TestJoinAndBack(t *testing.T) {
 	if got := portOf(t, s, "vm0"); !strings.Contains(got, " flood on") || !strings.Contains(got, "bcast_flood on") {
 		t.Errorf("the tap has %s", got)
 	}
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 }
 
 // TestPortStaysForNextPath: the VM comes into the path by another tap, and out again, without a new
@@ -338,7 +338,7 @@ func TestPortStaysForNextPath(t *testing.T) {
 	}
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 	must.OK(t, p.Leave())
 	s.host.Must(func() error { _, err := netfilter.Clean(s.config.Dir, s.config.Owner); return err })
 	if after := snapshot(t, s); after != before {
@@ -377,7 +377,7 @@ func TestConfiguredVLAN(t *testing.T) {
 	p := s.open(t)
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 	want := strings.Replace(vlansOf(t, s, "vm0upbr"), "vm0upbr", "vm0", 1)
 	if !strings.Contains(want, "vm0 100 PVID Egress Untagged 200") || strings.Contains(want, " 1 ") {
 		t.Errorf("the port has the VLANs %s", want)
@@ -386,16 +386,16 @@ func TestConfiguredVLAN(t *testing.T) {
 	if got := vlansOf(t, s, "vm0"); got != want {
 		t.Errorf("the tap has the VLANs %s, want %s", got, want)
 	}
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 }
 
-// TestAdoptedGuestStaysInItsVLAN: if the configuration names no VLANs, the VM keeps the VLANs of
+// TestAdoptedVMStaysInItsVLAN: if the configuration names no VLANs, the VM keeps the VLANs of
 // its tap.
-func TestAdoptedGuestStaysInItsVLAN(t *testing.T) {
-	runWithAndWithoutVLANs(t, testAdoptedGuestStaysInItsVLAN)
+func TestAdoptedVMStaysInItsVLAN(t *testing.T) {
+	runWithAndWithoutVLANs(t, testAdoptedVMStaysInItsVLAN)
 }
 
-func testAdoptedGuestStaysInItsVLAN(t *testing.T, aware bool) {
+func testAdoptedVMStaysInItsVLAN(t *testing.T, aware bool) {
 	s := onBridge(t)
 	if aware {
 		s.enableVLANs(t)
@@ -416,7 +416,7 @@ func testAdoptedGuestStaysInItsVLAN(t *testing.T, aware bool) {
 		return nil
 	})
 	want := vlansOf(t, s, "vm0")
-	ends := connected(t, s.client, s.guest, "192.0.2.2")
+	ends := connected(t, s.client, s.vmNS, "192.0.2.2")
 	silence := talk(t, ends)
 	for range 2 {
 		p := s.adopt(t)

@@ -98,7 +98,7 @@ func (p *Path) build() error {
 	if tap, err = p.takeTap(tap); err != nil {
 		return err
 	}
-	p.guest = hook{c.Tap, uint32(tap.Attrs().Index), uint32(uplink.Attrs().Index)}
+	p.vm = hook{c.Tap, uint32(tap.Attrs().Index), uint32(uplink.Attrs().Index)}
 	p.client = hook{c.Uplink, uint32(uplink.Attrs().Index), uint32(tap.Attrs().Index)}
 	first := Mute
 	if !mine && onBridge {
@@ -348,7 +348,7 @@ func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 			return &Error{Op: "add clsact to", Device: p.cfg.Tap, Err: err}
 		}
 	}
-	for _, h := range []hook{p.guest, p.client} {
+	for _, h := range []hook{p.vm, p.client} {
 		if _, err := p.rules.clsact(h); err != nil {
 			return err
 		}
@@ -356,10 +356,10 @@ func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 			return err
 		}
 	}
-	if err := p.rules.setDetour(p.guest, 0); err != nil { // its device has ended with the earlier process
+	if err := p.rules.setDetour(p.vm, 0); err != nil { // its device has ended with the earlier process
 		return err
 	}
-	g, err := p.rules.look(p.guest)
+	g, err := p.rules.look(p.vm)
 	if err != nil {
 		return err
 	}
@@ -368,8 +368,8 @@ func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 		return err
 	}
 	for _, m := range []Mode{Pass, Steal, Mute} {
-		fromGuest, toGuest := m.open()
-		if g.settled(fromGuest) && k.settled(toGuest) {
+		fromVM, toVM := m.open()
+		if g.settled(fromVM) && k.settled(toVM) {
 			p.mode = m
 			return nil
 		}

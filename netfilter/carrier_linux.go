@@ -42,7 +42,7 @@ func (p *Path) Carrier() error {
 	if err != nil {
 		return err
 	}
-	if tap == nil || tap.Attrs().Index != int(p.guest.index) {
+	if tap == nil || tap.Attrs().Index != int(p.vm.index) {
 		return &Error{Op: "use tap", Device: p.cfg.Tap, Err: fmt.Errorf("it %w", ErrGone), Cure: "the VM has no network until it is started again"}
 	}
 	port, err := p.links.find(p.cfg.PortName())

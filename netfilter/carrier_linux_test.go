@@ -29,8 +29,8 @@ func TestWay(t *testing.T) {
 	lan := add(&netlink.Bridge{}, "lan", 0, 0, true)
 	add(&netlink.Device{}, "eth2", lan, 0, true)
 	add(&netlink.Tuntap{}, "other", lan, 0, true)
-	guests := add(&netlink.Bridge{}, "guests", 0, 0, true)
-	add(&netlink.Tuntap{}, "tap1", guests, 0, true)
+	vms := add(&netlink.Bridge{}, "guests", 0, 0, true)
+	add(&netlink.Tuntap{}, "tap1", vms, 0, true)
 	ovs := add(&netlink.GenericLink{LinkType: openVSwitch}, "ovs-system", 0, 0, true)
 	// The ends of a veth pair that leads into another bridge of the host: the second one comes
 	// right after the first.
@@ -52,13 +52,13 @@ func TestWay(t *testing.T) {
 		{"VLAN on a card without a cable", add(&netlink.Vlan{}, "eth0.7", 0, eth0, true), outside, false},
 		{"VLAN on a bond", add(&netlink.Vlan{}, "bond0.7", 0, bond, true), outside, true},
 		{"VLAN on a bridge with a card", add(&netlink.Vlan{}, "lan.7", 0, lan, true), outside, true},
-		{"VLAN on a bridge of guests", add(&netlink.Vlan{}, "guests.7", 0, guests, true), inside, true},
+		{"VLAN on a bridge of guests", add(&netlink.Vlan{}, "guests.7", 0, vms, true), inside, true},
 		{"tunnel", add(&netlink.Vxlan{}, "vxlan0", 0, 0, true), outside, true},
 		{"tap", add(&netlink.Tuntap{}, "tap0", 0, 0, true), inside, true},
 		{"container", add(&netlink.Veth{LinkAttrs: far}, "veth0", 0, 2, true), perhaps, true},
 		{"veth pair to Open vSwitch", pair("to-ovs", ovs), outside, true},
 		{"veth pair to a bridge with a card", pair("to-lan", lan), outside, true},
-		{"firewall's bridge of another guest", pair("fwpr1", guests), inside, true},
+		{"firewall's bridge of another guest", pair("fwpr1", vms), inside, true},
 		{"veth pair that ends on the host", pair("here", 0), inside, true},
 		{"colod's port", add(&netlink.Veth{Alias: madeAlias("guest1")}, "vm0upbr", 0, 0, true), inside, true},
 	} {

@@ -32,7 +32,7 @@ func (p *Path) OpenDetour(listen func(device string, mark uint32) error) (*Detou
 			return err
 		}
 		if err = listen(h.device, markNumber); err == nil {
-			err = p.rules.setDetour(p.guest, h.index)
+			err = p.rules.setDetour(p.vm, h.index)
 		}
 		if err != nil {
 			unix.Close(fd)
@@ -49,7 +49,7 @@ func (d *Detour) End() error {
 	p := d.path
 	return p.useDevices(func() error {
 		p.detour = 0
-		return p.rules.setDetour(p.guest, 0)
+		return p.rules.setDetour(p.vm, 0)
 	})
 }
 

@@ -364,7 +364,7 @@ func TestNothingPassesClosedHooks(t *testing.T) {
 	}
 	ours := func(b []byte) bool { return string(b[afpacket.VnetLen+6:][:5]) == "\x52\x54\x00\x12\x34" }
 	// arrivals counts the frames that wait on the client's device and in the tap.
-	arrivals := func() (toClient, toGuest int) {
+	arrivals := func() (toClient, toVM int) {
 		in.drain(t, client, func(b []byte, _ int64) {
 			if ours(b) {
 				toClient++
@@ -378,20 +378,20 @@ func TestNothingPassesClosedHooks(t *testing.T) {
 					break
 				}
 				if ours(buf) {
-					toGuest++
+					toVM++
 				}
 			}
 		})
-		return toClient, toGuest
+		return toClient, toVM
 	}
 	for _, m := range []netfilter.Mode{netfilter.Mute, netfilter.Pass, netfilter.Steal, netfilter.StealBoth, netfilter.Pass, netfilter.Mute} {
 		setMode(t, p, m)
-		wantClient, wantGuest := 0, 0
+		wantClient, wantVM := 0, 0
 		if m == netfilter.Pass {
 			wantClient = len(frames)
 		}
 		if m == netfilter.Pass || m == netfilter.Steal {
-			wantGuest = len(frames)
+			wantVM = len(frames)
 		}
 		for _, f := range frames {
 			if _, err := tap.Write(f); err != nil {
@@ -401,11 +401,11 @@ func TestNothingPassesClosedHooks(t *testing.T) {
 				t.Fatal(n, err)
 			}
 		}
-		toClient, toGuest := 0, 0
+		toClient, toVM := 0, 0
 		for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 			c, g := arrivals()
-			toClient, toGuest = toClient+c, toGuest+g
-			if toClient >= wantClient && toGuest >= wantGuest {
+			toClient, toVM = toClient+c, toVM+g
+			if toClient >= wantClient && toVM >= wantVM {
 				break
 			}
 		}
@@ -414,8 +414,8 @@ func TestNothingPassesClosedHooks(t *testing.T) {
 		if toClient += c; toClient != wantClient {
 			t.Errorf("mode %v: %d frames reached the client, want %d", m, toClient, wantClient)
 		}
-		if toGuest += g; toGuest != wantGuest {
-			t.Errorf("mode %v: %d frames reached the guest, want %d", m, toGuest, wantGuest)
+		if toVM += g; toVM != wantVM {
+			t.Errorf("mode %v: %d frames reached the guest, want %d", m, toVM, wantVM)
 		}
 	}
 }

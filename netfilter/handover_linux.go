@@ -45,7 +45,7 @@ func (p *Path) HandOver() error {
 	if err := p.links.setPort(tap, now.Settings); err != nil {
 		return err
 	}
-	if err := p.rules.dropClsact(p.guest); err != nil {
+	if err := p.rules.dropClsact(p.vm); err != nil {
 		return err
 	}
 	if port != nil { // the VM's frames have moved its addresses back to the port, and they would end with it
@@ -108,7 +108,7 @@ func (p *Path) join() (br, tap, port netlink.Link, err error) {
 	if port, err = p.links.find(p.cfg.PortName()); err != nil {
 		return fail(err)
 	}
-	there := tap != nil && tap.Attrs().Index == int(p.guest.index)
+	there := tap != nil && tap.Attrs().Index == int(p.vm.index)
 	if there && p.joined != nil && tap.Attrs().MasterIndex == br.Attrs().Index {
 		return br, tap, port, nil
 	}

@@ -18,7 +18,7 @@ func TestHandOver(t *testing.T) {
 	s.addTap(t)
 	s.vm(t)
 	s.ip(t, "ip", "link", "set", "vm0", "master", "br0", "up")
-	ends := connected(t, s.client, s.guest, "192.0.2.2")
+	ends := connected(t, s.client, s.vmNS, "192.0.2.2")
 	n := byte(0)
 	talks := func(when string) {
 		t.Helper()

@@ -151,9 +151,9 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 }
 
-// TestDeadProcessLeavesGuestMute kills the process in each mode that holds the VM's output: no
+// TestDeadProcessLeavesVMMute kills the process in each mode that holds the VM's output: no
 // frame escapes then.
-func TestDeadProcessLeavesGuestMute(t *testing.T) {
+func TestDeadProcessLeavesVMMute(t *testing.T) {
 	s := newSite(t)
 	for _, m := range []netfilter.Mode{netfilter.Steal, netfilter.StealBoth, netfilter.Mute} {
 		kill := s.start(t, childTask{Config: s.config, Mode: m}, "ready")
@@ -188,22 +188,22 @@ func TestDeadProcessLeavesGuestMute(t *testing.T) {
 	}
 }
 
-// TestDeadProcessLeavesGuestReachable ends the process in Pass, as a graceful stop of an
+// TestDeadProcessLeavesVMReachable ends the process in Pass, as a graceful stop of an
 // unprotected VM does: a connection made before continues, and new connections can be made.
-func TestDeadProcessLeavesGuestReachable(t *testing.T) {
+func TestDeadProcessLeavesVMReachable(t *testing.T) {
 	s := newSite(t)
 	kill := s.start(t, childTask{Config: s.config, Mode: netfilter.Pass}, "ready")
 	s.vm(t)
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		exchange(t, s.guest, s.client, "2001:db8::1", 32<<20)
+		exchange(t, s.vmNS, s.client, "2001:db8::1", 32<<20)
 	}()
 	time.Sleep(10 * time.Millisecond)
 	kill()
 	<-done
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 	s.host.Must(func() error { _, err := netfilter.Clean(s.config.Dir, s.config.Owner); return err })
 }
 

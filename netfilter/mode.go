@@ -34,4 +34,4 @@ func (m Mode) String() string {
 }
 
 // open says which directions the kernel carries in a mode.
-func (m Mode) open() (fromGuest, toGuest bool) { return m == Pass, m == Pass || m == Steal }
+func (m Mode) open() (fromVM, toVM bool) { return m == Pass, m == Pass || m == Steal }

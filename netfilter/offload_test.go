@@ -30,11 +30,11 @@ func expectSplit(t *testing.T, inTunnel bool) {
 	s.host.Must(func() (err error) { rx, err = afpacket.OpenRX(s.config.Uplink, afpacket.Options{}); return err })
 	defer rx.Close()
 
-	guest, inside := net.IPv4(192, 0, 2, 2), net.IPv4(198, 51, 100, 2)
-	target := map[bool]net.IP{true: inside, false: guest}[inTunnel]
+	vm, inside := net.IPv4(192, 0, 2, 2), net.IPv4(198, 51, 100, 2)
+	target := map[bool]net.IP{true: inside, false: vm}[inTunnel]
 	var unsupported error
 	s.client.Must(func() error {
-		err := netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: netlink.LinkAttrs{Name: "vx0", Flags: net.FlagUp}, VxlanId: 1, Group: guest, Port: vxlanPort})
+		err := netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: netlink.LinkAttrs{Name: "vx0", Flags: net.FlagUp}, VxlanId: 1, Group: vm, Port: vxlanPort})
 		if errors.Is(err, unix.EOPNOTSUPP) {
 			unsupported, err = err, nil
 		}
@@ -43,8 +43,8 @@ func expectSplit(t *testing.T, inTunnel bool) {
 	need.That(t, unsupported == nil, "a kernel with VXLAN: sudo modprobe vxlan")
 	s.client.Addr("vx0", "198.51.100.1/24")
 	s.client.Must(func() error {
-		mac, _ := net.ParseMAC(guestMAC)
-		for device, ip := range map[string]net.IP{"eth0": guest, "vx0": inside} {
+		mac, _ := net.ParseMAC(vmMAC)
+		for device, ip := range map[string]net.IP{"eth0": vm, "vx0": inside} {
 			link, err := netlink.LinkByName(device)
 			if err == nil {
 				err = netlink.NeighSet(&netlink.Neigh{LinkIndex: link.Attrs().Index, State: netlink.NUD_PERMANENT, IP: ip, HardwareAddr: mac})

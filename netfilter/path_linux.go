@@ -24,7 +24,7 @@ type Path struct {
 	rules  *rules
 	links  *links
 	record *journal
-	guest  hook  // ingress of the tap: frames from the VM
+	vm     hook  // ingress of the tap: frames from the VM
 	client hook  // ingress of the uplink: frames to the VM
 	mode   Mode  // 0 after a change that failed half way
 	joined *port // the tap is a port of the bridge, and waits for HandOver, which gives it these settings; else nil
@@ -164,10 +164,10 @@ func (p *Path) setMode(m Mode) error {
 		need bool
 	}
 	for _, c := range []change{
-		{p.guest, false, !from && (unknown || haveFrom)},
+		{p.vm, false, !from && (unknown || haveFrom)},
 		{p.client, false, !to && (unknown || haveTo)},
 		{p.client, true, to && (unknown || !haveTo)},
-		{p.guest, true, from && (unknown || !haveFrom)},
+		{p.vm, true, from && (unknown || !haveFrom)},
 	} {
 		if !c.need {
 			continue
@@ -220,7 +220,7 @@ func (p *Path) Verify() error {
 	for _, c := range []struct {
 		h    hook
 		open bool
-	}{{p.guest, from}, {p.client, to}} {
+	}{{p.vm, from}, {p.client, to}} {
 		link, err := p.links.find(c.h.device)
 		if err != nil {
 			return err

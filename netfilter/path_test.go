@@ -35,17 +35,17 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-const guestMAC = "52:54:00:12:34:56"
+const vmMAC = "52:54:00:12:34:56"
 
 // site is a host with a bridge, a client behind the bridge, and a VM behind the path's tap.
 type site struct {
-	host, client, guest *netnstest.NS
-	config              netfilter.Config
+	host, client, vmNS *netnstest.NS
+	config             netfilter.Config
 }
 
 func newSite(t testing.TB) *site {
 	t.Helper()
-	s := &site{host: netnstest.New(t, "host"), client: netnstest.New(t, "client"), guest: netnstest.New(t, "guest")}
+	s := &site{host: netnstest.New(t, "host"), client: netnstest.New(t, "client"), vmNS: netnstest.New(t, "guest")}
 	netnstest.Veth(s.client, "eth0", s.host, "port0")
 	s.host.Bridge("br0", "port0")
 	s.client.Addr("eth0", "192.0.2.1/24", "2001:db8::1/64")
@@ -68,7 +68,7 @@ func (s *site) open(t testing.TB) *netfilter.Path {
 
 func (s *site) vm(t testing.TB) *netnstest.VM {
 	t.Helper()
-	return netnstest.NewVM(s.host, s.guest, netnstest.VMConfig{Tap: s.config.Tap, MAC: guestMAC,
+	return netnstest.NewVM(s.host, s.vmNS, netnstest.VMConfig{Tap: s.config.Tap, MAC: vmMAC,
 		Addrs: []string{"192.0.2.2/24", "2001:db8::2/64"}})
 }
 
@@ -135,10 +135,10 @@ func TestPassCarriesRealTCP(t *testing.T) {
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
 	for _, a := range []string{"192.0.2.2", "2001:db8::2"} {
-		exchange(t, s.client, s.guest, a, 4<<20)
+		exchange(t, s.client, s.vmNS, a, 4<<20)
 	}
 	for _, a := range []string{"192.0.2.1", "2001:db8::1"} {
-		exchange(t, s.guest, s.client, a, 4<<20)
+		exchange(t, s.vmNS, s.client, a, 4<<20)
 	}
 }
 
@@ -236,7 +236,7 @@ func TestStolenTrafficReleased(t *testing.T) {
 			s.host.Quiet("port1")
 			s.host.Up("port1")
 			must.OK(t, s.host.Netlink().LinkSetMaster(s.host.Device("port1"), s.host.Device("br0")))
-			netnstest.NewVM(s.host, s.guest, netnstest.VMConfig{Tap: "vm0", MAC: guestMAC,
+			netnstest.NewVM(s.host, s.vmNS, netnstest.VMConfig{Tap: "vm0", MAC: vmMAC,
 				Addrs: []string{"192.0.2.2/24", "2001:db8::2/64"}, Tags: c.tags})
 			big := func() int { return 1 }
 			if c.mode != netfilter.Pass {
@@ -244,7 +244,7 @@ func TestStolenTrafficReleased(t *testing.T) {
 			}
 			setMode(t, p, c.mode)
 			for _, a := range []string{"192.0.2.2", "2001:db8::2"} {
-				exchange(t, far, s.guest, a, 4<<20)
+				exchange(t, far, s.vmNS, a, 4<<20)
 			}
 			if big() == 0 {
 				t.Error("no frame over 2 KiB was carried: segments do not stay whole")
@@ -341,7 +341,7 @@ func TestExistingTap(t *testing.T) {
 	p := s.open(t)
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
-	exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+	exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 	if a := s.host.Device("vm0").Attrs(); a.Alias != "colod:guest1:adopted" || a.TxQLen != netfilter.TxQueueLen || a.MTU != 1500 {
 		t.Errorf("adopted tap: %+v", a)
 	}
@@ -366,7 +366,7 @@ func TestRestartGoesUnnoticed(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		exchange(t, s.client, s.guest, "192.0.2.2", 64<<20)
+		exchange(t, s.client, s.vmNS, "192.0.2.2", 64<<20)
 	}()
 	for range 10 {
 		must.OK(t, p.Detach())
@@ -427,7 +427,7 @@ func TestDevicesGoneAndBack(t *testing.T) {
 			p = s.open(t)
 			s.vm(t)
 			setMode(t, p, netfilter.Pass)
-			exchange(t, s.client, s.guest, "192.0.2.2", 1<<20)
+			exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<20)
 		})
 	}
 }

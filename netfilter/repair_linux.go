@@ -26,7 +26,7 @@ func (p *Path) Repair() (did string, fresh bool, err error) {
 	if err != nil {
 		return "", false, err
 	}
-	if tap == nil || tap.Attrs().Index != int(p.guest.index) {
+	if tap == nil || tap.Attrs().Index != int(p.vm.index) {
 		return "", false, &Error{Op: "use tap", Device: p.cfg.Tap, Err: fmt.Errorf("it %w", ErrGone), Cure: "the VM has no network until it is started again"}
 	}
 	port, err := p.links.find(p.cfg.PortName())
@@ -103,7 +103,7 @@ func (p *Path) replug(br, uplink, port netlink.Link, fresh bool) (netlink.Link, 
 		if uplink, port, err = p.makeUplink(br, mtu); err != nil {
 			return nil, nil, err
 		}
-		p.guest.target, p.client.index = uint32(uplink.Attrs().Index), uint32(uplink.Attrs().Index)
+		p.vm.target, p.client.index = uint32(uplink.Attrs().Index), uint32(uplink.Attrs().Index)
 	} else {
 		// The bridge may not have its other ports yet, and would take our smaller MTU.
 		if err := p.links.setMTU(port, max(mtu, port.Attrs().MTU)); err != nil {
@@ -129,7 +129,7 @@ func (p *Path) refill() (bool, error) {
 	for _, c := range []struct {
 		h    hook
 		open bool
-	}{{p.guest, from}, {p.client, to}} {
+	}{{p.vm, from}, {p.client, to}} {
 		s, err := p.rules.look(c.h)
 		if err != nil {
 			return false, err
@@ -141,7 +141,7 @@ func (p *Path) refill() (bool, error) {
 	if settled {
 		return false, nil
 	}
-	for _, h := range []hook{p.guest, p.client} {
+	for _, h := range []hook{p.vm, p.client} {
 		if _, err := p.rules.clsact(h); err != nil {
 			return false, err
 		}
@@ -155,5 +155,5 @@ func (p *Path) refill() (bool, error) {
 		p.mode = m // the next Repair goes on
 		return false, err
 	}
-	return true, p.rules.setDetour(p.guest, p.detour)
+	return true, p.rules.setDetour(p.vm, p.detour)
 }

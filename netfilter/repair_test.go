@@ -64,7 +64,7 @@ func TestRepair(t *testing.T) {
 			p := s.open(t)
 			s.vm(t)
 			setMode(t, p, netfilter.Pass)
-			conn := connected(t, s.client, s.guest, "192.0.2.2")
+			conn := connected(t, s.client, s.vmNS, "192.0.2.2")
 			echo(t, conn)
 			if did, fresh, err := p.Repair(); did != "" || fresh || err != nil {
 				t.Fatalf("a whole path: %q %t %v", did, fresh, err)
@@ -143,7 +143,7 @@ func TestNotRepaired(t *testing.T) {
 	p := s.open(t)
 	s.vm(t)
 	setMode(t, p, netfilter.Pass)
-	conn := connected(t, s.client, s.guest, "192.0.2.2")
+	conn := connected(t, s.client, s.vmNS, "192.0.2.2")
 	s.ip(t, "ip", "link", "set", "br0", "down") // Linux 6.1 renames no device that is up
 	s.ip(t, "ip", "link", "set", "br0", "name", "br1", "up")
 	s.forwards(t, "port0")

@@ -122,11 +122,11 @@ var settings = []setting{
 		name: "a static entry for the VM's address", no: "learned instead",
 		set: func(t testing.TB, s *site) {
 			if s.host.Exists("vm0") {
-				s.ip(t, "bridge", "fdb", "replace", guestMAC, "dev", "vm0", "master", "static")
+				s.ip(t, "bridge", "fdb", "replace", vmMAC, "dev", "vm0", "master", "static")
 			}
 		},
 		holds: func(t testing.TB, s *site, dev string) bool {
-			return strings.Contains(s.run(t, "bridge", "fdb", "show", "br", "br0"), fmt.Sprintf("%s dev %s master br0 static", guestMAC, dev))
+			return strings.Contains(s.run(t, "bridge", "fdb", "show", "br", "br0"), fmt.Sprintf("%s dev %s master br0 static", vmMAC, dev))
 		},
 	},
 	{
@@ -234,7 +234,7 @@ func (c *setting) started(t testing.TB) (takeover, removed string) {
 	if !c.cutOff {
 		s.vm(t)
 		setMode(t, p, netfilter.Pass)
-		exchange(t, s.client, s.guest, "192.0.2.2", 1<<16)
+		exchange(t, s.client, s.vmNS, "192.0.2.2", 1<<16)
 	}
 	must.OK(t, p.Remove())
 	return takeover, c.say(snapshot(t, s) == before)
@@ -253,7 +253,7 @@ func (c *setting) adopted(t testing.TB) (protect, adopt, release string, silence
 			f()
 			return
 		}
-		end := talk(t, connected(t, s.client, s.guest, "192.0.2.2"))
+		end := talk(t, connected(t, s.client, s.vmNS, "192.0.2.2"))
 		f()
 		if silence[i] = end(); silence[i] > stpDelay {
 			t.Errorf("the guest was cut off for %v", silence[i])

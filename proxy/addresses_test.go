@@ -50,7 +50,7 @@ func (x *addressPair) connect() {
 	x.a.shareAllAddresses()
 }
 
-func guestSends(p *Proxy, frames ...[]byte) {
+func vmSends(p *Proxy, frames ...[]byte) {
 	var pd frame.Parsed
 	for _, f := range frames {
 		frame.Parse(f, &pd)
@@ -59,7 +59,7 @@ func guestSends(p *Proxy, frames ...[]byte) {
 	}
 }
 
-func guestGets(p *Proxy, f []byte) {
+func vmGets(p *Proxy, f []byte) {
 	var pd frame.Parsed
 	frame.Parse(f, &pd)
 	p.addrs.learnFromInput(f, &pd, p.opt.MAC)
@@ -106,48 +106,48 @@ func TestSecondaryKnowsAllAddresses(t *testing.T) {
 		want  []string
 	}{
 		"before the session": {func(x *addressPair) {
-			guestSends(x.a, containerData(1), containerARP(2, "192.0.2.22"))
+			vmSends(x.a, containerData(1), containerARP(2, "192.0.2.22"))
 			x.connect()
 		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.22"}},
 		"while the secondary is paused, in VLANs": {func(x *addressPair) {
 			x.connect()
-			guestSends(x.a, containerData(1, 0x30), containerData(1, 0xa031), containerData(2, 7, 8))
+			vmSends(x.a, containerData(1, 0x30), containerData(1, 0xa031), containerData(2, 7, 8))
 		}, []string{"0001 vlan 30", "0001 vlan 31", "0002 vlan 70008"}},
 		"a container that has moved to another host": {func(x *addressPair) {
 			x.connect()
-			guestGets(x.a, containerData(1))
-			guestSends(x.a, containerARP(1, "192.0.2.21"), containerData(1, 0x30))
-			guestGets(x.a, containerData(1))
+			vmGets(x.a, containerData(1))
+			vmSends(x.a, containerARP(1, "192.0.2.21"), containerData(1, 0x30))
+			vmGets(x.a, containerData(1))
 		}, []string{"0001 vlan 30"}},
 		"and back": {func(x *addressPair) {
 			x.connect()
-			guestSends(x.a, containerData(1))
-			guestGets(x.a, containerData(1))
-			guestSends(x.a, containerData(1))
+			vmSends(x.a, containerData(1))
+			vmGets(x.a, containerData(1))
+			vmSends(x.a, containerData(1))
 		}, []string{"0001 vlan 0"}},
 		"an IP address that has moved": {func(x *addressPair) {
 			x.connect()
-			guestSends(x.a, containerARP(1, "192.0.2.21"))
-			guestGets(x.a, containerARP(9, "192.0.2.21"))
+			vmSends(x.a, containerARP(1, "192.0.2.21"))
+			vmGets(x.a, containerARP(9, "192.0.2.21"))
 		}, []string{"0001 vlan 0"}},
 		"the secondary's guest has drawn another MAC address": {func(x *addressPair) {
 			x.connect()
-			guestSends(x.a, containerARP(1, "192.0.2.21"))
+			vmSends(x.a, containerARP(1, "192.0.2.21"))
 			x.deliver()
-			guestSends(x.b, containerARP(2, "192.0.2.21"))
+			vmSends(x.b, containerARP(2, "192.0.2.21"))
 		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.21"}},
 		"addresses that are no longer used": {func(x *addressPair) {
 			x.connect()
-			guestSends(x.a, containerARP(2, "192.0.2.22"), containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
+			vmSends(x.a, containerARP(2, "192.0.2.22"), containerARP(1, "192.0.2.21"), containerARP(1, "192.0.2.20"))
 			for i := range int64(3) {
 				x.a.addrs.expireUnused(i * addressLife)
-				guestSends(x.a, containerData(1))
+				vmSends(x.a, containerData(1))
 				x.deliver()
 				x.b.addrs.expireUnused(i * addressLife)
 			}
 		}, []string{"0001 vlan 0", "0002 vlan 0", "192.0.2.20"}},
 		"known to the bridge only": {func(x *addressPair) {
-			guestSends(x.a, containerData(3))
+			vmSends(x.a, containerData(3))
 			x.connect()
 			x.a.learnFromBridge([]BridgeEntry{{containerLink(1).SrcMAC, 0, true}, {containerLink(2).SrcMAC, 0x130, true}, {containerLink(3).SrcMAC, 0, false}})
 		}, []string{"0001 vlan 0", "0002 vlan 130"}},
@@ -166,7 +166,7 @@ func TestContainersComeAndGo(t *testing.T) {
 	x := newAddressPair(t)
 	x.connect()
 	for n := 2; n <= 0x2000; n++ {
-		guestSends(x.a, containerData(1), containerData(n))
+		vmSends(x.a, containerData(1), containerData(n))
 	}
 	got := x.takeOver()
 	if len(got) > 2*recentLimit || !slices.Contains(got, "0001 vlan 0") || !slices.Contains(got, "2000 vlan 0") {
@@ -212,7 +212,7 @@ func TestAddressOutlastsNewCopy(t *testing.T) {
 	dev := &torrent{t: t, now: int64(time.Hour), frame: containerData(2)}
 	p := OpenDirect(Options{Tap: "tap", Uplink: "up", MAC: testCard, Path: dev, Events: func(Event) {}}, dev)
 	p.Do(func(err error) { must.OK(t, err) }, func(ctx context.Context, p *Proxy) error { return p.RunUnprotected(ctx) })
-	guestSends(p.Proxy, containerARP(1, "192.0.2.21"))
+	vmSends(p.Proxy, containerARP(1, "192.0.2.21"))
 	if p.mode != netfilter.Pass {
 		t.Fatalf("the mode without protection is %v", p.mode)
 	}

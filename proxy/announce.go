@@ -74,18 +74,18 @@ func (p *Proxy) announceMACs() {
 	if len(p.opt.MAC) != 6 {
 		return
 	}
-	var toSwitches, toGuest [][]byte
+	var toSwitches, toVM [][]byte
 	stations := p.listStations()
 	for _, s := range stations {
 		// Any frame moves a MAC address in a switch. A reverse ARP has an EtherType of its own, so ARP
 		// inspection does not count it, and it never has to wait.
 		toSwitches = append(toSwitches, s.vlan.insertInto(frame.ReverseARP(s.mac[:])))
 		if s.mac == [6]byte(p.opt.MAC) {
-			toGuest = append(toGuest, s.vlan.insertInto(frame.GroupQuery()), s.vlan.insertInto(frame.GroupQuery6()))
+			toVM = append(toVM, s.vlan.insertInto(frame.GroupQuery()), s.vlan.insertInto(frame.GroupQuery6()))
 		}
 	}
 	p.sendAnnouncements(&p.upTX, p.openUplinkTX, p.appendARPs(toSwitches, stations, true))
-	p.sendAnnouncements(&p.tapTX, p.openTapTX, toGuest)
+	p.sendAnnouncements(&p.tapTX, p.openTapTX, toVM)
 }
 
 // listStations returns the card's address in each VLAN, followed by the VM's other addresses.

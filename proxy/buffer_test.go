@@ -12,7 +12,7 @@ import (
 // comparing with the next checkpoint.
 func TestBufferedEpochs(t *testing.T) {
 	p := newPair(t)
-	p.knows(p.client, "eth0", p.mac, guestIP) // so that the VM's held output is only the responses to the requests below
+	p.knows(p.client, "eth0", p.mac, vmIP) // so that the VM's held output is only the responses to the requests below
 	p.echoDatagrams()
 	p.protect(0, 1)
 	say, got, _ := p.talk(frame.KindUDP)

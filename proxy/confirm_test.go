@@ -36,7 +36,7 @@ func toldOf(t *testing.T, p *Proxy) (got []answer) {
 // TestLoggedWaitsForTheAnswer: that a small request is logged needs no record of its own, unless
 // its answer is late or a checkpoint begins.
 func TestLoggedWaitsForTheAnswer(t *testing.T) {
-	client, guest := frametest.A("198.51.100.1:40000"), frametest.A("192.0.2.10:80")
+	client, vm := frametest.A("198.51.100.1:40000"), frametest.A("192.0.2.10:80")
 	for _, c := range []struct {
 		name string
 		size int
@@ -47,7 +47,7 @@ func TestLoggedWaitsForTheAnswer(t *testing.T) {
 		{"no answer in time", 1, func(p *Proxy) { p.nowMono = p.findDeadline() }, true},
 		{"an upload", confirmBytes, func(*Proxy) {}, true},
 		{"the answer", 1, func(p *Proxy) {
-			f := &compare.Frame{Buf: frametest.TCP{Src: guest, Dst: client, Seq: 1, Ack: 2, Flags: frame.ACK, Payload: []byte("a")}.Bytes()}
+			f := &compare.Frame{Buf: frametest.TCP{Src: vm, Dst: client, Seq: 1, Ack: 2, Flags: frame.ACK, Payload: []byte("a")}.Bytes()}
 			frame.Parse(f.Buf, &f.P)
 			p.sec.handleOutput(p, f)
 		}, true},
@@ -55,7 +55,7 @@ func TestLoggedWaitsForTheAnswer(t *testing.T) {
 	} {
 		p := bareProxy(roleSecondary)
 		p.nowMono, p.houseKeep = 1e12, 1e12+housekeepingEvery
-		request := frametest.TCP{Src: client, Dst: guest, Seq: 1, Ack: 1, Flags: frame.ACK, Payload: make([]byte, c.size)}.Bytes()
+		request := frametest.TCP{Src: client, Dst: vm, Seq: 1, Ack: 1, Flags: frame.ACK, Payload: make([]byte, c.size)}.Bytes()
 		must.OK(t, p.handleMessage(append([]byte{msgInputTracked, 0, 0, 0, 0, 0, 0, 0, 1}, request...)))
 		p.sec.sendDescriptions(p)
 		c.then(p)

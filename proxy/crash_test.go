@@ -226,7 +226,7 @@ func (p *pair) talk(proto frame.Kind) (say func(), got func() int, copies func(n
 	copies = func(n int) int { mu.Lock(); defer mu.Unlock(); return answers[byte(n)] }
 	switch proto {
 	case frame.KindTCP:
-		c := p.dial(guestIP, 7)
+		c := p.dial(vmIP, 7)
 		go func() {
 			for n := byte(1); ; n++ {
 				var b [1]byte
@@ -259,7 +259,7 @@ func (p *pair) talk(proto frame.Kind) (say func(), got func() int, copies func(n
 				}
 			}
 		}()
-		to := &net.UDPAddr{IP: net.ParseIP(guestIP), Port: 7}
+		to := &net.UDPAddr{IP: net.ParseIP(vmIP), Port: 7}
 		say = func() {
 			asked++
 			if _, err := pc.WriteTo([]byte{asked}, to); err != nil {
@@ -285,7 +285,7 @@ func (p *pair) talk(proto frame.Kind) (say func(), got func() int, copies func(n
 				}
 			}
 		}()
-		to := &net.IPAddr{IP: net.ParseIP(guestIP)}
+		to := &net.IPAddr{IP: net.ParseIP(vmIP)}
 		say = func() {
 			asked++
 			// Echo request, identifier 0x1234 (RFC 792).

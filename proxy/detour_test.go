@@ -46,14 +46,14 @@ type inbox struct {
 
 func newInbox(p *pair) *inbox {
 	in := &inbox{p: p, conns: map[string]net.Conn{}}
-	p.knows(p.client, "eth0", p.mac, guestIP, guestIP6)
-	for _, ip := range []string{guestIP, guestIP6} {
+	p.knows(p.client, "eth0", p.mac, vmIP, vmIP6)
+	for _, ip := range []string{vmIP, vmIP6} {
 		addr := net.JoinHostPort(ip, "514")
 		c, err := p.client.Dial(p.ctx(), "udp", addr)
 		p.must(err)
 		p.t.Cleanup(func() { c.Close() })
 		in.conns[ip] = c
-		for side, g := range p.guest {
+		for side, g := range p.vmNS {
 			pc := g.ListenPacket(addr)
 			go func() {
 				for buf := make([]byte, 8192); ; {
@@ -105,10 +105,10 @@ func TestDatagramsWhileStopping(t *testing.T) {
 	p.vm[0].Freeze()
 	thaw := sync.OnceFunc(p.vm[0].Thaw)
 	defer thaw()
-	in.send(guestIP, "plain", 10)
-	in.send(guestIP, "fragments", 4000)
-	in.send(guestIP6, "plain6", 10)
-	in.send(guestIP6, "fragments6", 4000)
+	in.send(vmIP, "plain", 10)
+	in.send(vmIP, "fragments", 4000)
+	in.send(vmIP6, "plain6", 10)
+	in.send(vmIP6, "fragments6", 4000)
 	must.Come(t, "the datagrams in the detour's socket", func() (ok bool) {
 		p.on(0, func(px *Proxy) {
 			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(px.detour.rx.FD()), Events: unix.POLLIN}}, 0)
@@ -125,14 +125,14 @@ func TestDatagramsWhileStopping(t *testing.T) {
 	want := []string{"plain", "fragments", "plain6", "fragments6"}
 	in.expect(0, want...) // the end of the checkpoint is not needed for that
 	p.must(a.EndCheckpoint(p.ctx(), p.epoch, time.Now()))
-	in.send(guestIP, "last", 10)
+	in.send(vmIP, "last", 10)
 	in.expect(0, append(want, "last")...)
 	in.expect(1, append(want, "last")...)
 }
 
-// TestHoldWaitsForTheGuest: a checkpoint does not begin while a datagram is in the tap. A VM that
+// TestHoldWaitsForTheVM: a checkpoint does not begin while a datagram is in the tap. A VM that
 // takes no input delays only one checkpoint.
-func TestHoldWaitsForTheGuest(t *testing.T) {
+func TestHoldWaitsForTheVM(t *testing.T) {
 	p := newPair(t)
 	in := newInbox(p)
 	p.protect(0, 1)
@@ -141,7 +141,7 @@ func TestHoldWaitsForTheGuest(t *testing.T) {
 	defer thaw()
 	sendAndWait := func(word string) {
 		had := p.proxy[0].Stats().Mirrored
-		in.send(guestIP, word, 10)
+		in.send(vmIP, word, 10)
 		must.Come(t, "the datagram in the tap", func() bool { return p.proxy[0].Stats().Mirrored > had })
 	}
 	isStalled := func() (is bool) {
@@ -180,9 +180,9 @@ func TestHeldDatagramsFlowAgain(t *testing.T) {
 			in := newInbox(p)
 			p.protect(0, 1)
 			p.must(p.proxy[0].BeginCheckpoint(p.ctx(), p.epoch+1))
-			in.send(guestIP, "held", 10)
+			in.send(vmIP, "held", 10)
 			p.must(end(p))
-			in.send(guestIP, "later", 10)
+			in.send(vmIP, "later", 10)
 			in.expect(0, "held", "later")
 		})
 	}
@@ -206,7 +206,7 @@ func TestDetourIsReplaced(t *testing.T) {
 		p.on(0, func(px *Proxy) { ok = px.detour != nil && px.detour != first })
 		return ok
 	})
-	in.send(guestIP, "after", 10)
+	in.send(vmIP, "after", 10)
 	in.expect(0, "after")
 }
 
@@ -218,7 +218,7 @@ func TestDatagramsFollowThePromotion(t *testing.T) {
 	p.protect(0, 1)
 	p.must(p.proxy[0].BeginCheckpoint(p.ctx(), 0))
 	p.on(0, func(px *Proxy) { px.detour.isHeld = true }) // as a switch that delays the datagram
-	in.send(guestIP, "late", 10)
+	in.send(vmIP, "late", 10)
 	p.on(1, func(px *Proxy) {
 		if err := px.promoteSecondary(); err != nil {
 			t.Error(err)

@@ -40,7 +40,7 @@ func (p *pair) beginWithoutPeer() (covered <-chan error, freePeer func()) {
 // epoch.
 func (p *pair) awaitEcho() {
 	p.t.Helper()
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	_, err := c.Write([]byte("x"))
 	p.must(err)
 	_, err = io.ReadFull(c, make([]byte, 1))
@@ -112,7 +112,7 @@ func TestTimeoutCountsFromTheLoad(t *testing.T) {
 	p.proxy[1].SecondaryStopped(time.Now())
 	p.must(p.proxy[0].EndCheckpoint(p.ctx(), p.epoch, time.Now()))
 	before := p.proxy[0].Stats().Divergences
-	p.guest[0].Must(sendDatagram)
+	p.vmNS[0].Must(sendDatagram)
 	time.Sleep(2 * timeout)
 	loaded := time.Now()
 	p.proxy[1].SecondaryResumed(loaded)
@@ -135,8 +135,8 @@ func TestHoldCountsAtOnce(t *testing.T) {
 	before := a.Stats()
 	p.must(a.callAndWait(p.ctx(), func(reply func(error)) {
 		a.Hold(0, func(error) {})
-		for _, guest := range p.guest {
-			guest.Must(sendDatagram)
+		for _, vm := range p.vmNS {
+			vm.Must(sendDatagram)
 		}
 		for held := a.pri.engine.Stats().HeldFrames; a.pri.engine.Stats().HeldFrames == held; {
 			a.drainTap()

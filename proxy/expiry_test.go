@@ -22,7 +22,7 @@ func newSurvivor(t *testing.T) survivor {
 	p := newPair(t)
 	p.serve(7, echo)
 	p.protect(0, 1)
-	s := survivor{p, p.dial(guestIP, 7)}
+	s := survivor{p, p.dial(vmIP, 7)}
 	s.exchange()
 	p.must(p.proxy[0].Mute(p.ctx()))
 	p.must(p.proxy[1].Promote(p.ctx()))

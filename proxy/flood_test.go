@@ -32,11 +32,11 @@ func TestFlood(t *testing.T) {
 	}
 	p := newPair(t)
 	p.serve(7, echo)
-	for _, g := range p.guest {
+	for _, g := range p.vmNS {
 		p.must(g.Netlink().RouteAdd(&netlink.Route{Type: unix.RTN_BLACKHOLE, Dst: &net.IPNet{IP: net.IPv4(10, 0, 0, 0), Mask: net.CIDRMask(8, 32)}}))
 	}
 	p.protect(0, 1)
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	ask := func() time.Duration {
 		began, buf := time.Now(), []byte("an ordinary request")
 		want := string(buf)
@@ -63,7 +63,7 @@ func TestFlood(t *testing.T) {
 		for range burst {
 			sent++
 			src := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(sent >> 16), byte(sent >> 8), byte(sent)}), 40000)
-			b := frametest.TCP{Link: link, Src: frametest.A(src.String()), Dst: frametest.A(guestIP + ":80"), Seq: uint32(sent), Flags: frame.SYN,
+			b := frametest.TCP{Link: link, Src: frametest.A(src.String()), Dst: frametest.A(vmIP + ":80"), Seq: uint32(sent), Flags: frame.SYN,
 				Options: frametest.SYNOptions(1460, 7, 1, 0)}.Bytes()
 			if _, err := tx.Send([]afpacket.Msg{{A: b}}); err != nil {
 				t.Fatal(err)
@@ -76,7 +76,7 @@ func TestFlood(t *testing.T) {
 	}
 	took := time.Since(began)
 	p.noDivergence()
-	if n := p.vm[0].ToGuest.Load(); n < uint64(total) {
+	if n := p.vm[0].ToVM.Load(); n < uint64(total) {
 		t.Errorf("%d frames have reached the guest", n)
 	}
 	of := func(all []time.Duration) (median, p99, longest time.Duration) {

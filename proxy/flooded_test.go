@@ -25,8 +25,8 @@ func newSwitchedPair(t *testing.T) (p *pair, sw *netnstest.NS) {
 		p.host.Bridge("br"+side, "lan"+side)
 	}
 	sw.Bridge("br0", "client", "hosta", "hostb")
-	p.addGuests("bra", "brb")
-	p.knows(p.client, "eth0", p.mac, guestIP, guestIP6)
+	p.addVMs("bra", "brb")
+	p.knows(p.client, "eth0", p.mac, vmIP, vmIP6)
 	return p, sw
 }
 
@@ -50,7 +50,7 @@ func TestFloodedSegments(t *testing.T) {
 		_, err := io.WriteString(c, text)
 		p.must(err)
 	}
-	open4, open6 := p.dial(guestIP, 7), p.dial(guestIP6, 7)
+	open4, open6 := p.dial(vmIP, 7), p.dial(vmIP6, 7)
 	for _, c := range []net.Conn{open4, open6} {
 		send(c, "before")
 		expectEcho(t, c, "before")
@@ -67,12 +67,12 @@ func TestFloodedSegments(t *testing.T) {
 	send(open6, "flooded")
 	var fresh *net.TCPConn
 	p.client.Must(func() (err error) {
-		fresh, err = conntest.BeginConnect(netip.MustParseAddrPort(guestIP + ":7"))
+		fresh, err = conntest.BeginConnect(netip.MustParseAddrPort(vmIP + ":7"))
 		return err
 	})
 	defer fresh.Close()
 	// From now on nothing of the client reaches the VM, so no timer can help.
-	p.knows(p.client, "eth0", net.HardwareAddr{2, 0, 0, 0, 0, 1}, guestIP, guestIP6)
+	p.knows(p.client, "eth0", net.HardwareAddr{2, 0, 0, 0, 0, 1}, vmIP, vmIP6)
 	p.vm[1].Thaw()
 	if s := p.proxy[1].Stats(); s.ReleasedFrames != 0 || conntest.IsConnected(fresh) {
 		t.Fatalf("the secondary has answered before the takeover: %+v", s)
@@ -86,7 +86,7 @@ func TestFloodedSegments(t *testing.T) {
 		t.Errorf("%d connections are rewritten", n)
 	}
 
-	p.knows(p.client, "eth0", p.mac, guestIP, guestIP6)
+	p.knows(p.client, "eth0", p.mac, vmIP, vmIP6)
 	for _, c := range []net.Conn{open4, open6, fresh} {
 		send(c, "after")
 		expectEcho(t, c, "after")
@@ -110,12 +110,12 @@ func TestFloodedWhileThePrimaryLives(t *testing.T) {
 	}
 	makeSYN := func(to [6]byte, seq uint32) []byte {
 		return frametest.TCP{Link: frametest.Link{SrcMAC: [6]byte{2, 0, 0, 0, 0, 9}, DstMAC: to}, Src: frametest.Addr{IP: netip.MustParseAddr("192.0.2.1"), Port: uint16(seq)},
-			Dst: frametest.A(guestIP + ":9"), Seq: seq, Flags: frame.SYN}.Bytes()
+			Dst: frametest.A(vmIP + ":9"), Seq: seq, Flags: frame.SYN}.Bytes()
 	}
 	const old, fresh = 40001, 40002
 	container := [6]byte{2, 0, 0, 0, 0, 7}
-	send(p.guest[0], netnstest.GuestDevice, frame.ReverseARP(container[:]))
-	send(p.guest[1], netnstest.GuestDevice, frame.ReverseARP(container[:]))
+	send(p.vmNS[0], netnstest.VMDevice, frame.ReverseARP(container[:]))
+	send(p.vmNS[1], netnstest.VMDevice, frame.ReverseARP(container[:]))
 	send(sw, "hostb", makeSYN([6]byte(p.mac), old))
 	send(sw, "hosta", makeSYN([6]byte(p.mac), old))
 	must.Come(t, "the mirrored SYN and the container's address", func() (have bool) {
@@ -160,7 +160,7 @@ func TestFloodedDuringCheckpoint(t *testing.T) {
 			p.must(p.proxy[0].BeginCheckpoint(p.ctx(), p.epoch))
 			connect := func() (c *net.TCPConn) {
 				p.client.Must(func() (err error) {
-					c, err = conntest.BeginConnect(netip.MustParseAddrPort(guestIP + ":7"))
+					c, err = conntest.BeginConnect(netip.MustParseAddrPort(vmIP + ":7"))
 					return err
 				})
 				t.Cleanup(func() { c.Close() })
@@ -176,7 +176,7 @@ func TestFloodedDuringCheckpoint(t *testing.T) {
 			resumed := time.Now()
 			fresh := connect()
 			// From now on nothing of the client reaches the VM, so no timer can help.
-			p.knows(p.client, "eth0", net.HardwareAddr{2, 0, 0, 0, 0, 1}, guestIP, guestIP6)
+			p.knows(p.client, "eth0", net.HardwareAddr{2, 0, 0, 0, 0, 1}, vmIP, vmIP6)
 			if isLoaded {
 				p.proxy[1].SecondaryStopped(resumed)
 				p.proxy[1].SecondaryResumed(resumed)

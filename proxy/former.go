@@ -62,7 +62,7 @@ func (p *Proxy) readFormerLink() {
 		// The former primary's host has rewritten the segment for its own copy. Undo that, because
 		// forwardInput expects the client's numbers.
 		if a, ok := p.formerOffsets[pd.Key(false)]; ok {
-			seqadj.ToGuest(-a.SeqOff, -a.TSOff).Rewrite(buf, &pd)
+			seqadj.ToVM(-a.SeqOff, -a.TSOff).Rewrite(buf, &pd)
 		}
 		p.forwardInput(buf)
 	}

@@ -27,7 +27,7 @@ func newPatientClient(t *testing.T) *patientClient {
 	c := &patientClient{pair: p}
 	p.client.Must(func() error { return os.WriteFile("/proc/sys/net/ipv4/tcp_early_retrans", []byte("0"), 0) })
 	p.must(p.client.Netlink().RouteAdd(&netlink.Route{LinkIndex: p.client.Device("eth0").Attrs().Index,
-		Dst: &net.IPNet{IP: net.ParseIP(guestIP), Mask: net.CIDRMask(32, 32)}, RtoMin: 100_000, RtoMinLock: true}))
+		Dst: &net.IPNet{IP: net.ParseIP(vmIP), Mask: net.CIDRMask(32, 32)}, RtoMin: 100_000, RtoMinLock: true}))
 	p.serve(7, func(side int, conn net.Conn) {
 		for b := make([]byte, 1); ; conn.Write(b) {
 			if _, err := conn.Read(b); err != nil {
@@ -38,7 +38,7 @@ func newPatientClient(t *testing.T) *patientClient {
 	})
 	p.protect(0, 1)
 	p.on(1, func(px *Proxy) { px.sec.dropFlooded(px) }) // as behind a switch that does not flood
-	c.conn = p.dial(guestIP, 7)
+	c.conn = p.dial(vmIP, 7)
 	c.send()
 	_, err := io.ReadFull(c.conn, make([]byte, 1))
 	p.must(err)
@@ -85,14 +85,14 @@ func TestInputWhileMuting(t *testing.T) {
 	muted := make(chan error, 1)
 	go func() { muted <- c.proxy[0].Mute(c.ctx()) }()
 	<-reached
-	in.send(guestIP, "before", 10)
+	in.send(vmIP, "before", 10)
 	proceed <- struct{}{}
 	<-reached
 	c.send()
 	proceed <- struct{}{}
 	c.must(<-muted)
 	c.expectSecondByte()
-	in.send(guestIP, "after", 10)
+	in.send(vmIP, "after", 10)
 	in.expect(1, "before", "after")
 }
 

@@ -19,7 +19,7 @@ import (
 func TestLateInput(t *testing.T) {
 	p := bareProxy(rolePrimary)
 	tap := p.tapTX.tx.(*sink)
-	client, guest := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.10:7")
+	client, vm := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.10:7")
 	keep := func(ktime int64, buf []byte) {
 		var pd frame.Parsed
 		frame.Parse(buf, &pd)
@@ -27,11 +27,11 @@ func TestLateInput(t *testing.T) {
 	}
 	input := func() {
 		for at := range int64(5) {
-			s := frametest.TCP{Src: client, Dst: guest, Seq: uint32(at), Ack: 1, Flags: frame.ACK}
+			s := frametest.TCP{Src: client, Dst: vm, Seq: uint32(at), Ack: 1, Flags: frame.ACK}
 			keep(at, s.Bytes()) // says nothing that the client would have to repeat
 			s.Payload = []byte("hello")
 			keep(at, s.Bytes())
-			keep(at, frametest.UDP(frametest.Link{}, client, guest, []byte("hello"), false))
+			keep(at, frametest.UDP(frametest.Link{}, client, vm, []byte("hello"), false))
 		}
 	}
 	again := func() (at []uint32) {
@@ -60,8 +60,8 @@ func TestLateInput(t *testing.T) {
 		t.Errorf("after the checkpoint of the stop, segments of %v were given again", at)
 	}
 	for _, ack := range []frametest.TCP{
-		{Src: guest, Dst: client, Ack: 7, Flags: frame.ACK},
-		{Src: guest, Dst: frametest.A("192.0.2.2:40000"), Ack: 100, Flags: frame.ACK},
+		{Src: vm, Dst: client, Ack: 7, Flags: frame.ACK},
+		{Src: vm, Dst: frametest.A("192.0.2.2:40000"), Ack: 100, Flags: frame.ACK},
 	} {
 		var pd frame.Parsed
 		frame.Parse(ack.Bytes(), &pd)
@@ -101,7 +101,7 @@ func TestInputWhileStopping(t *testing.T) {
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		c, err := p.client.Dial(ctx, "tcp", net.JoinHostPort(guestIP, "7"))
+		c, err := p.client.Dial(ctx, "tcp", net.JoinHostPort(vmIP, "7"))
 		done <- dialled{c, err}
 	}()
 	must.Come(t, "the client's segment", func() (ok bool) {

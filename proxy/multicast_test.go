@@ -16,10 +16,10 @@ import (
 func TestGroupsAfterTakeover(t *testing.T) {
 	p := newPair(t)
 	groups := map[netip.Addr]bool{netip.MustParseAddr("239.1.2.3"): false, netip.MustParseAddr("ff15::123"): false}
-	for _, g := range p.guest {
+	for _, g := range p.vmNS {
 		for group := range groups {
 			g.Must(func() error {
-				dev, err := net.InterfaceByName(netnstest.GuestDevice)
+				dev, err := net.InterfaceByName(netnstest.VMDevice)
 				if err != nil {
 					return err
 				}

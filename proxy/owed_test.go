@@ -60,7 +60,7 @@ func TestInvariant3OwedInput(t *testing.T) {
 			p := newPair(t)
 			p.serve(7, echo)
 			p.protect(0, 1)
-			c := p.dial(guestIP, 7)
+			c := p.dial(vmIP, 7)
 			echoed := func(b byte) {
 				t.Helper()
 				var got [1]byte
@@ -111,7 +111,7 @@ func TestOwedInputBeforeArming(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)
 	p.protect(0, 1)
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	c.Write([]byte{1})
 	var got [1]byte
 	if _, err := io.ReadFull(c, got[:]); err != nil {

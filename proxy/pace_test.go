@@ -36,7 +36,7 @@ func TestSilenceWhileWaitingForDisk(t *testing.T) {
 	})
 	p.proxy[0].opt.HoldMin, p.proxy[0].opt.HoldMax = 100*time.Millisecond, 100*time.Millisecond // a silence then counts after a second
 	p.protect(0, 1)
-	p.dial(guestIP, 80)
+	p.dial(vmIP, 80)
 	seen := 0
 	must.Come(t, "the divergence", func() bool {
 		// The stand-ins' kernels differ in their neighbour discovery, and that would pause all

@@ -17,7 +17,7 @@ import (
 // timeout.
 func TestReconfigure(t *testing.T) {
 	p := newPair(t)
-	p.knows(p.client, "eth0", p.mac, guestIP)
+	p.knows(p.client, "eth0", p.mac, vmIP)
 	p.serve(80, func(side int, c net.Conn) {
 		fmt.Fprintf(c, "id=%d;", side)
 		io.Copy(io.Discard, c)
@@ -30,7 +30,7 @@ func TestReconfigure(t *testing.T) {
 	}
 	p.checkpoint(0, 1)
 	answer := make([]byte, len("id=0;"))
-	_, err := io.ReadFull(p.dial(guestIP, 80), answer)
+	_, err := io.ReadFull(p.dial(vmIP, 80), answer)
 	st := p.proxy[0].Stats()
 	if must.OK(t, err); string(answer) != "id=0;" || st.Budget != 6*time.Second || len(st.Tolerated) != 1 || st.Tolerated[0].Uses == 0 {
 		t.Fatalf("with the tolerance: %q, %+v", answer, st)
@@ -38,6 +38,6 @@ func TestReconfigure(t *testing.T) {
 
 	p.proxy[0].Reconfigure(6*time.Second, 6*time.Second, nil)
 	p.checkpoint(0, 1)
-	p.dial(guestIP, 80)
+	p.dial(vmIP, 80)
 	must.Come(t, "the divergence", func() bool { return p.proxy[0].Stats().ByReason[compare.ReasonPayload.String()] > 0 })
 }

@@ -195,7 +195,7 @@ func (s *secondary) handleOutput(p *Proxy, f *compare.Frame) {
 
 // describeFrame passes a frame of the secondary to the input log and to the describer.
 func (s *secondary) describeFrame(p *Proxy, f *compare.Frame) {
-	s.log.Guest(f.P.Key(true), &f.P)
+	s.log.ObserveVM(f.P.Key(true), &f.P)
 	s.desc.Secondary(p.nowMono, f)
 }
 
@@ -316,19 +316,19 @@ func (s *secondary) injectFrame(p *Proxy, key frame.FlowKey, pd *frame.Parsed, b
 	switch pd.Kind {
 	case frame.KindTCP:
 		if seqOff, tsOff, ok := s.desc.Translate(key); ok && (seqOff|tsOff) != 0 {
-			seqadj.ToGuest(seqOff, tsOff).Rewrite(buf, pd)
+			seqadj.ToVM(seqOff, tsOff).Rewrite(buf, pd)
 		}
 	case frame.KindFragment:
 		var q frame.Parsed
 		if pd.Begun(buf, &q) {
 			seqOff, tsOff, _ := s.desc.Translate(q.Key(false))
-			seqadj.ToGuest(seqOff, tsOff).Rewrite(buf, &q)
+			seqadj.ToVM(seqOff, tsOff).Rewrite(buf, &q)
 		}
 	case frame.KindICMP, frame.KindND:
 		var q frame.Parsed
 		if pd.Quoted(buf, &q) {
 			seqOff, tsOff, _ := s.desc.Translate(q.Key(true))
-			seqadj.ReturnedToGuest(seqOff, tsOff).RewriteQuoted(buf, pd, &q)
+			seqadj.ReturnedToVM(seqOff, tsOff).RewriteQuoted(buf, pd, &q)
 		}
 	}
 	p.stats.Injected++

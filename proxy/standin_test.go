@@ -35,7 +35,7 @@ func TestMain(m *testing.M) { netnstest.Main(m) }
 type pair struct {
 	t            *testing.T
 	client, host *netnstest.NS
-	guest        [2]*netnstest.NS
+	vmNS         [2]*netnstest.NS
 	vm           [2]*netnstest.VM
 	path         [2]*netfilter.Path
 	proxy        [2]*Proxy
@@ -63,9 +63,9 @@ func (l *eventLog) list() []Event {
 }
 
 const (
-	guestMAC = "52:54:00:c0:10:0d"
-	guestIP  = "192.0.2.10"
-	guestIP6 = "2001:db8::10"
+	vmMAC = "52:54:00:c0:10:0d"
+	vmIP  = "192.0.2.10"
+	vmIP6 = "2001:db8::10"
 )
 
 func newPair(t *testing.T) *pair {
@@ -73,20 +73,20 @@ func newPair(t *testing.T) *pair {
 	p := &pair{t: t, client: netnstest.New(t, "client"), host: netnstest.New(t, "host")}
 	netnstest.Veth(p.client, "eth0", p.host, "lan")
 	p.host.Bridge("br0", "lan")
-	p.addGuests("br0", "br0")
+	p.addVMs("br0", "br0")
 	return p
 }
 
-// addGuests gives the client its addresses, and puts each side's stand-in and data path on a
+// addVMs gives the client its addresses, and puts each side's stand-in and data path on a
 // bridge.
-func (p *pair) addGuests(bridges ...string) {
+func (p *pair) addVMs(bridges ...string) {
 	t := p.t
 	t.Helper()
 	p.client.Addr("eth0", "192.0.2.1/24", "2001:db8::1/64")
-	p.mac, _ = net.ParseMAC(guestMAC)
+	p.mac, _ = net.ParseMAC(vmMAC)
 	for i := range p.proxy {
 		side := string(rune('a' + i))
-		p.guest[i] = netnstest.New(t, "guest-"+side)
+		p.vmNS[i] = netnstest.New(t, "guest-"+side)
 		p.events[i] = &eventLog{}
 		p.host.Must(func() (err error) {
 			p.path[i], err = netfilter.Open(netfilter.Config{Bridge: bridges[i], Tap: "tap" + side, Uplink: "up" + side,
@@ -95,11 +95,11 @@ func (p *pair) addGuests(bridges ...string) {
 		})
 		path := p.path[i]
 		t.Cleanup(func() { p.host.Do(path.Remove) })
-		p.vm[i] = netnstest.NewVM(p.host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC,
-			Addrs: []string{guestIP + "/24", guestIP6 + "/64"}})
+		p.vm[i] = netnstest.NewVM(p.host, p.vmNS[i], netnstest.VMConfig{Tap: "tap" + side, MAC: vmMAC,
+			Addrs: []string{vmIP + "/24", vmIP6 + "/64"}})
 		// The copies would ask for the client's address when their own clocks say so, and their
 		// output would differ.
-		p.knows(p.guest[i], netnstest.GuestDevice, p.client.Device("eth0").Attrs().HardwareAddr, "192.0.2.1", "2001:db8::1")
+		p.knows(p.vmNS[i], netnstest.VMDevice, p.client.Device("eth0").Attrs().HardwareAddr, "192.0.2.1", "2001:db8::1")
 		p.open(i)
 	}
 }
@@ -199,8 +199,8 @@ func (p *pair) links() (a, b *Link) {
 
 // serve runs the same TCP server in both copies.
 func (p *pair) serve(port int, handle func(side int, c net.Conn)) {
-	for i, g := range p.guest {
-		for _, ip := range []string{guestIP, "[" + guestIP6 + "]"} {
+	for i, g := range p.vmNS {
+		for _, ip := range []string{vmIP, "[" + vmIP6 + "]"} {
 			ln := g.Listen(fmt.Sprintf("%s:%d", ip, port))
 			go func() {
 				for {
@@ -220,8 +220,8 @@ func (p *pair) serve(port int, handle func(side int, c net.Conn)) {
 
 // echoDatagrams answers UDP on port 7 in both copies.
 func (p *pair) echoDatagrams() {
-	for _, g := range p.guest {
-		pc := g.ListenPacket(guestIP + ":7")
+	for _, g := range p.vmNS {
+		pc := g.ListenPacket(vmIP + ":7")
 		go func() {
 			buf := make([]byte, 2048)
 			for {
@@ -364,7 +364,7 @@ func TestLockStep(t *testing.T) {
 	p.serve(81, upload)
 	p.protect(0, 1)
 	alone := p.proxy[0].Stats().Alone // before the protection began
-	for _, ip := range []string{guestIP, guestIP6} {
+	for _, ip := range []string{vmIP, vmIP6} {
 		c := p.dial(ip, 7)
 		for i := range 50 {
 			msg := make([]byte, 1+i*97)
@@ -412,7 +412,7 @@ func TestTakeover(t *testing.T) {
 	p.serve(80, download)
 	p.serve(7, echo)
 	p.protect(0, 1)
-	c4, c6 := p.dial(guestIP, 80), p.dial(guestIP6, 7)
+	c4, c6 := p.dial(vmIP, 80), p.dial(vmIP6, 7)
 	var req [8]byte
 	const total = 30 << 20
 	binary.BigEndian.PutUint64(req[:], total)
@@ -447,7 +447,7 @@ func TestInvariant7RewrittenConnections(t *testing.T) {
 			p := newPair(t)
 			p.serve(7, echo)
 			p.protect(0, 1)
-			c := p.dial(guestIP, 7)
+			c := p.dial(vmIP, 7)
 			say := func(b byte) {
 				t.Helper()
 				c.Write([]byte{b})
@@ -514,7 +514,7 @@ func TestAnnouncedAgain(t *testing.T) {
 	p.protect(0, 1)
 	p.proxy[1].Announce()
 	p.proxy[0].Announce()
-	say := p.dial(guestIP, 7)
+	say := p.dial(vmIP, 7)
 	say.Write([]byte{1})
 	io.ReadFull(say, make([]byte, 1))
 	before := heard() // before the first protection, host a ran the VM unprotected
@@ -566,7 +566,7 @@ func TestMalformedFrames(t *testing.T) {
 		})
 	}
 	send(p.client, "eth0")
-	send(p.guest[0], netnstest.GuestDevice)
+	send(p.vmNS[0], netnstest.VMDevice)
 	// Output that only the primary has sent is a divergence, and a checkpoint resolves it.
 	must.Come(t, "a divergence", func() bool {
 		for _, e := range p.events[0].list() {
@@ -577,7 +577,7 @@ func TestMalformedFrames(t *testing.T) {
 		return false
 	})
 	p.checkpoint(0, 1)
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	for i := range 20 {
 		if _, err := c.Write([]byte{byte(i)}); err != nil {
 			t.Fatal(err)
@@ -594,7 +594,7 @@ func TestInvariant1Mute(t *testing.T) {
 	p := newPair(t)
 	p.serve(7, echo)
 	p.protect(0, 1)
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	c.Write([]byte("x"))
 	var b [1]byte
 	if _, err := io.ReadFull(c, b[:]); err != nil {
@@ -640,7 +640,7 @@ func TestInvariant3TakeoverUpload(t *testing.T) {
 	p := newPair(t)
 	p.serve(81, upload)
 	p.protect(0, 1)
-	c := p.dial(guestIP, 81)
+	c := p.dial(vmIP, 81)
 	h := sha256.New()
 	sum := make(chan []byte, 1)
 	go func() {
@@ -701,7 +701,7 @@ func TestCheckpointsCloseTogether(t *testing.T) {
 		p.must(p.proxy[0].AbortCheckpoint(ctx, p.epoch))
 	}
 	p.checkpoint(0, 1)
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	c.Write([]byte("x"))
 	var b [1]byte
 	if _, err := io.ReadFull(c, b[:]); err != nil {
@@ -717,7 +717,7 @@ func TestCloseAlone(t *testing.T) {
 	p.protect(0, 1)
 	p.must(p.proxy[0].BecomeUnprotected(p.ctx()))
 	p.proxy[0].Close()
-	c := p.dial(guestIP, 7)
+	c := p.dial(vmIP, 7)
 	c.Write([]byte("x"))
 	var b [1]byte
 	if _, err := io.ReadFull(c, b[:]); err != nil {
@@ -735,7 +735,7 @@ func TestDivergence(t *testing.T) {
 		c.Write(msg)
 	})
 	p.protect(0, 1)
-	c := p.dial(guestIP, 80)
+	c := p.dial(vmIP, 80)
 	c.Write([]byte{1})
 	deadline := time.Now().Add(20 * time.Second)
 	for {
@@ -760,7 +760,7 @@ func TestCarrierChange(t *testing.T) {
 	p := newPair(t)
 	p.serve(80, download)
 	p.must(p.proxy[0].RunUnprotected(p.ctx()))
-	c := p.dial(guestIP, 80)
+	c := p.dial(vmIP, 80)
 	const total = 40 << 20
 	var req [8]byte
 	binary.BigEndian.PutUint64(req[:], total)

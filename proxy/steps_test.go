@@ -28,7 +28,7 @@ func TestSecondarySendsNothing(t *testing.T) {
 	p.must(b.callAndWait(p.ctx(), func(reply func(error)) {
 		uplink := b.upTX.tx
 		b.upTX.tx = out
-		err := p.guest[1].Do(sendDatagram)
+		err := p.vmNS[1].Do(sendDatagram)
 		for ctx, seen := p.ctx(), false; err == nil && !seen; err = ctx.Err() {
 			for _, m := range b.rxMeta[:b.readTap()] {
 				seen = seen || !m.Outgoing

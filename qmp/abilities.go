@@ -101,9 +101,9 @@ func HostAbilities(ctx context.Context, binary string) (all []*Abilities) {
 	return all
 }
 
-// GuestCPUs are those of the named CPU models that a VM can have with all their features, whatever
+// ListCPUModels are those of the named CPU models that a VM can have with all their features, whatever
 // accelerator it gets. A name may add features that Haswell has, as in Westmere,+avx.
-func GuestCPUs(all []*Abilities, names []string) []string {
+func ListCPUModels(all []*Abilities, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool {
 		return slices.ContainsFunc(all, func(a *Abilities) bool {
 			model, added, _ := strings.Cut(n, ",+")

@@ -21,8 +21,8 @@ func writeOverlay(t *testing.T, path, backing, format string) {
 	}
 }
 
-// TestGuestWrittenHeader: a qcow2 header opens nothing in a file whose first bytes the VM writes.
-func TestGuestWrittenHeader(t *testing.T) {
+// TestVMWrittenHeader: a qcow2 header opens nothing in a file whose first bytes the VM writes.
+func TestVMWrittenHeader(t *testing.T) {
 	dir := t.TempDir()
 	own, key, top := filepath.Join(dir, "own"), filepath.Join(dir, "key"), filepath.Join(dir, "top.qcow2")
 	must.OK(t, os.WriteFile(key, []byte("x"), 0o600))

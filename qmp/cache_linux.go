@@ -88,7 +88,7 @@ func (r *RAM) CollapseCache(ctx context.Context, busy func() bool) error {
 // cache, so the cache is the end of the merged mapping.
 func (r *RAM) findCaches(mappings []mapping) (caches []mapping) {
 	for _, m := range mappings {
-		if isGuest := m.start <= r.at && r.at < m.end; m.anonymous && !isGuest && m.end-m.start >= r.size {
+		if isVM := m.start <= r.at && r.at < m.end; m.anonymous && !isVM && m.end-m.start >= r.size {
 			m.start = m.end - r.size
 			caches = append(caches, m)
 		}

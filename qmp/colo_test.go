@@ -141,7 +141,7 @@ func TestStartColoWaitsForResume(t *testing.T) {
 }
 
 // A copy takes minutes, and each question takes QEMU's main lock from the VM.
-func TestStartColoAsksSeldomWhileTheGuestRuns(t *testing.T) {
+func TestStartColoAsksSeldomWhileTheVMRuns(t *testing.T) {
 	var asked []time.Time
 	path := qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
 		switch cmd.Name {
@@ -172,7 +172,7 @@ func TestStartColoAsksSeldomWhileTheGuestRuns(t *testing.T) {
 }
 
 // As seen of QEMU 10.0.2: the migration ends "completed", the VM stays in "postmigrate".
-func TestStartColoBrokenIsFoundAndGuestContinued(t *testing.T) {
+func TestStartColoBrokenIsFoundAndVMContinued(t *testing.T) {
 	v := scripted(t, startScript+`
 		* STOP
 		> query-migrate
@@ -247,7 +247,7 @@ func TestStartColoTwice(t *testing.T) {
 	}
 }
 
-func TestStartColoOfAStoppedGuest(t *testing.T) {
+func TestStartColoOfAStoppedVM(t *testing.T) {
 	v := scripted(t, `
 		> query-status
 		< {"status": "paused", "running": false}

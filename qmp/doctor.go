@@ -121,20 +121,20 @@ func FreeMemory() (int64, error) {
 
 // NeededMemory returns the bytes of host memory that a VM with the given bytes of RAM may need. The
 // secondary keeps a second copy of the VM's memory; either host can run the secondary.
-func NeededMemory(guest int64) int64 { return 2*guest + qemuOverhead }
+func NeededMemory(vm int64) int64 { return 2*vm + qemuOverhead }
 
 // qemuOverhead is QEMU's own memory, as in package placement, and in the documentation. It measures
 // 90 to 150 MiB with 256 MiB VMs (QEMU 7.2, TCG).
 const qemuOverhead = 256 << 20
 
 // CheckMemory returns nil if a host can hold a VM with so many bytes of RAM in either role.
-func CheckMemory(guest int64) error {
+func CheckMemory(vm int64) error {
 	free, err := FreeMemory()
 	if err != nil {
 		return err
 	}
-	if need := NeededMemory(guest); free < need {
-		return fmt.Errorf("check memory: a VM of %d MiB needs %d MiB in the secondary's role, %d MiB are free", guest>>20, need>>20, free>>20)
+	if need := NeededMemory(vm); free < need {
+		return fmt.Errorf("check memory: a VM of %d MiB needs %d MiB in the secondary's role, %d MiB are free", vm>>20, need>>20, free>>20)
 	}
 	return nil
 }

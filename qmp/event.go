@@ -37,7 +37,7 @@ type Event struct {
 
 // ShutdownReason returns the cause of a SHUTDOWN event, such as guest-shutdown, host-qmp-quit,
 // guest-reset or host-signal, and whether the guest asked for it; "" for any other event.
-func (e Event) ShutdownReason() (reason string, guest bool) {
+func (e Event) ShutdownReason() (reason string, vm bool) {
 	if e.Name != EventShutdown {
 		return "", false
 	}

@@ -26,8 +26,8 @@ import (
 // kvmConfig configures a VM with the given MiB of memory.
 func kvmConfig(t *testing.T, name string, memory int64) QEMUConfig {
 	t.Helper()
-	guest := os.Getenv("COLOD_GUEST")
-	if guest == "" {
+	vm := os.Getenv("COLOD_GUEST")
+	if vm == "" {
 		t.Fatal("COLOD_GUEST is not set: want the directory of the lab's guest")
 	}
 	dir, err := os.MkdirTemp("", "colod-qmp-")
@@ -35,7 +35,7 @@ func kvmConfig(t *testing.T, name string, memory int64) QEMUConfig {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return QEMUConfig{
 		Name: name, Binary: os.Getenv("COLOD_QEMU"), Accel: KVM, Memory: memory << 20, RunDir: filepath.Join(dir, name), StartTimeout: time.Minute,
-		Kernel: filepath.Join(guest, "vmlinuz"), Initrd: filepath.Join(guest, "base.cpio"),
+		Kernel: filepath.Join(vm, "vmlinuz"), Initrd: filepath.Join(vm, "base.cpio"),
 		Append: `console=ttyS0 quiet nokaslr mitigations=off panic=-1 rdinit=/bin/sh -- -c "mkdir -p /proc; mount -t proc proc /proc; while :; do read a b </proc/uptime; echo $a; read -t 1 c; done"`,
 	}
 }

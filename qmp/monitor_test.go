@@ -285,7 +285,7 @@ func TestEventsComeBeforeTheReplyBehindThem(t *testing.T) {
 		t.Error("STOP is no end")
 	}
 	e = <-sub.C
-	if r, guest := e.ShutdownReason(); r != "guest-shutdown" || !guest || !e.PlannedEnd() {
+	if r, vm := e.ShutdownReason(); r != "guest-shutdown" || !vm || !e.PlannedEnd() {
 		t.Errorf("%+v", e)
 	}
 }

@@ -152,10 +152,10 @@ func sleeps(t *testing.T, v *QEMU) float64 {
 	return float64(asleep) / samples
 }
 
-// TestRealCopyOfBusyGuest: a VM that changes memory faster than the wire carries is protected, by
+// TestRealCopyOfBusyVM: a VM that changes memory faster than the wire carries is protected, by
 // taking processor time from it. It has all of its time when it is protected, also after
 // checkpoints, and says what it cost.
-func TestRealCopyOfBusyGuest(t *testing.T) {
+func TestRealCopyOfBusyVM(t *testing.T) {
 	p, s := busyPair(t)
 	out, _ := join(t, p, s, slow)
 	ctx := testContext(t, slowCopyLimit)

@@ -202,10 +202,10 @@ func (r *rig) expect(b []byte) {
 	}
 }
 
-var guest, client = frametest.A("192.0.2.10:80"), frametest.A("198.51.100.1:4000")
+var vm, client = frametest.A("192.0.2.10:80"), frametest.A("198.51.100.1:4000")
 
 func segment(seq uint32, flags uint8, payload string) []byte {
-	return frametest.TCP{Src: guest, Dst: client, Seq: seq, Ack: 7, Flags: flags, Window: 100, Payload: []byte(payload)}.Bytes()
+	return frametest.TCP{Src: vm, Dst: client, Seq: seq, Ack: 7, Flags: flags, Window: 100, Payload: []byte(payload)}.Bytes()
 }
 
 // TestRelease: equal frames go out as they are, in every framing, also cut by a secondary that
@@ -213,7 +213,7 @@ func segment(seq uint32, flags uint8, payload string) []byte {
 func TestRelease(t *testing.T) {
 	for _, vnet := range []int{0, 10, 12} {
 		r := newRig(t, vnet, 10*time.Second)
-		a := frametest.UDP(frametest.Link{}, guest, client, []byte("datagram"), false)
+		a := frametest.UDP(frametest.Link{}, vm, client, []byte("datagram"), false)
 		r.send(0, a)
 		r.send(1, a)
 		r.expect(a)
@@ -236,7 +236,7 @@ func TestRewriter(t *testing.T) {
 	for _, secondaryFirst := range []bool{false, true} {
 		r := newRig(t, 0, 10*time.Second)
 		syn := func(seq uint32) []byte {
-			return frametest.TCP{Src: guest, Dst: client, Seq: seq, Ack: 7, Flags: frame.SYN | frame.ACK, Window: 100,
+			return frametest.TCP{Src: vm, Dst: client, Seq: seq, Ack: 7, Flags: frame.SYN | frame.ACK, Window: 100,
 				Options: frametest.SYNOptions(1460, 7, 1, 1)}.Bytes()
 		}
 		second := func() {
@@ -265,7 +265,7 @@ func TestCheckpoint(t *testing.T) {
 	if got := r.get(3); string(got) != doCheckpoint {
 		t.Fatalf("notice %q", got)
 	}
-	late := frametest.UDP(frametest.Link{}, guest, client, []byte("of before"), false)
+	late := frametest.UDP(frametest.Link{}, vm, client, []byte("of before"), false)
 	r.send(0, late)
 	r.text(coloCheckpoint)
 	r.expect(segment(1000, frame.ACK, "this"))
@@ -315,7 +315,7 @@ func TestForgets(t *testing.T) {
 	for i := range n {
 		now := int64(i + 1)
 		say := func(seq uint32, flags uint8, payload string) {
-			f := frametest.TCP{Src: guest, Dst: frametest.A(fmt.Sprintf("198.51.100.1:%d", 1000+i)), Seq: seq, Ack: 7, Flags: flags, Window: 100, Payload: []byte(payload)}
+			f := frametest.TCP{Src: vm, Dst: frametest.A(fmt.Sprintf("198.51.100.1:%d", 1000+i)), Seq: seq, Ack: 7, Flags: flags, Window: 100, Payload: []byte(payload)}
 			if flags&frame.SYN != 0 {
 				f.Options = frametest.SYNOptions(1460, 7, 1, 1)
 			}

@@ -69,7 +69,7 @@ func TestStream(t *testing.T) {
 				for at := 0; at < total; {
 					n := min(1+r.IntN(most), total-at)
 					ack := 9 - 2*side // the secondary stands for less
-					b := frametest.TCP{Src: guest, Dst: client, Seq: uint32(1000 + at), Ack: uint32(ack), Flags: frame.ACK, Window: 100,
+					b := frametest.TCP{Src: vm, Dst: client, Seq: uint32(1000 + at), Ack: uint32(ack), Flags: frame.ACK, Window: 100,
 						Options: frametest.TS(uint32(at/5000), 1), Payload: hostile[at%7 : at%7+n], Partial: vnet > 0 && r.IntN(2) == 0}.Bytes()
 					said[side] = append(said[side], wire(b, vnet)...)
 					at += n
@@ -145,11 +145,11 @@ func TestFewFramesHoldLittle(t *testing.T) {
 		for i := range n {
 			now := int64(i + 2)
 			binary.BigEndian.PutUint32(big, uint32(i))
-			one := wire(frametest.UDP(frametest.Link{}, guest, client, big, false), 0)
+			one := wire(frametest.UDP(frametest.Link{}, vm, client, big, false), 0)
 			feed(t, c, now, 0, one, len(one))
 			feed(t, c, now, 1, one, len(one))
 			if i%200 == 0 {
-				lone := wire(frametest.UDP(frametest.Link{}, guest, frametest.A(fmt.Sprintf("198.51.100.2:%d", 1+i/200)), big[:900], false), 0)
+				lone := wire(frametest.UDP(frametest.Link{}, vm, frametest.A(fmt.Sprintf("198.51.100.2:%d", 1+i/200)), big[:900], false), 0)
 				feed(t, c, now, waiting, lone, len(lone))
 				late = append(late, lone...)
 			}
@@ -174,7 +174,7 @@ func TestFewFramesHoldLittle(t *testing.T) {
 // TestJoins: the next segment of a stream joins the one before if its headers say the same.
 func TestJoins(t *testing.T) {
 	six := [2]frametest.Addr{frametest.A("[2001:db8::1]:80"), frametest.A("[2001:db8::2]:4000")}
-	first := frametest.TCP{Src: guest, Dst: client, Seq: 1000, Ack: 7, Flags: frame.ACK, Window: 100, Options: frametest.TS(1, 2), Payload: []byte("some ")}
+	first := frametest.TCP{Src: vm, Dst: client, Seq: 1000, Ack: 7, Flags: frame.ACK, Window: 100, Options: frametest.TS(1, 2), Payload: []byte("some ")}
 	next := func(change func(*frametest.TCP)) frametest.TCP {
 		n := first
 		n.Seq, n.Payload, n.Link.ID = 1005, []byte("data"), 77

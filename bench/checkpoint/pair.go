@@ -61,7 +61,7 @@ func newHost(t *rig.TB, l *lab.Lab, args, ready string, change ...func(*qmp.QEMU
 	kernel, initrd, cmdline := l.Boot()
 	h.cfg = qmp.QEMUConfig{
 		Name: "guest", Binary: os.Getenv("COLOD_QEMU"), Accel: qmp.TCG, CPU: l.CPU(), Memory: memory, Kernel: kernel, Initrd: initrd,
-		Append: cmdline + " " + args, Tap: vmTap, MAC: lab.GuestMAC, Reach: []string{qmp.ReachEverything}, // the sockets are outside of its directory
+		Append: cmdline + " " + args, Tap: vmTap, MAC: lab.MACOfVM, Reach: []string{qmp.ReachEverything}, // the sockets are outside of its directory
 	}
 	if accel, _ := l.Accel(); accel == "kvm" {
 		h.cfg.Accel = qmp.KVM

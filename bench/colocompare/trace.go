@@ -73,7 +73,7 @@ func payload(s segment) []byte {
 // add makes a frame of side for s; said is how many new units it says.
 func (t *trace) add(side int, s segment, said int) {
 	st := &t.side[side]
-	guest, client := frametest.A("192.0.2.10:80"), frametest.A("198.51.100.1:1")
+	vm, client := frametest.A("192.0.2.10:80"), frametest.A("198.51.100.1:1")
 	client.Port = uint16(firstPort + s.flow)
 	link := frametest.Link{ID: uint16(len(st.ends)*2 + side*12345)} // drawn by each copy for itself
 	var b []byte
@@ -82,10 +82,10 @@ func (t *trace) add(side int, s segment, said int) {
 	case t.udp:
 		p := append([]byte(nil), payload(segment{s.flow, 0, t.size})...)
 		binary.BigEndian.PutUint32(p, uint32(s.pos))
-		b = frametest.UDP(link, guest, client, p, false)
+		b = frametest.UDP(link, vm, client, p, false)
 		at = offL4 + 8
 	default:
-		tcp := frametest.TCP{Link: link, Src: guest, Dst: client, Seq: uint32(firstSeq + s.pos), Ack: firstAck, Flags: frame.ACK, Window: 500,
+		tcp := frametest.TCP{Link: link, Src: vm, Dst: client, Seq: uint32(firstSeq + s.pos), Ack: firstAck, Flags: frame.ACK, Window: 500,
 			Options: frametest.TS(uint32(1000+len(st.ends)/16+side*7), 1)}
 		at = offL4 + 4
 		if t.acks {

@@ -129,7 +129,7 @@ func (n *Host) Open(s Settings, _ *None) (err error) {
 	if n.path, err = netfilter.Open(netfilter.Config{Bridge: "br0", Tap: tap, Uplink: up, Owner: "bench-" + s.Side, Dir: s.Dir}); err != nil {
 		return err
 	}
-	mac, err := net.ParseMAC(guestMAC)
+	mac, err := net.ParseMAC(vmMAC)
 	if err != nil {
 		return err
 	}

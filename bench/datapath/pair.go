@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	guestMAC = "52:54:00:c0:10:0d"
-	guestIP  = "192.0.2.10"
+	vmMAC = "52:54:00:c0:10:0d"
+	vmIP  = "192.0.2.10"
 	// hold is longer than any hiccup of a busy machine: the stand-ins cannot copy their state, so a
 	// checkpoint in the middle of a load would end it.
 	hold = 3 * time.Second
@@ -55,7 +55,7 @@ func (m Mode) String() string { return modeNames[m] }
 type Pair struct {
 	t                  *rig.TB
 	client, host, peer *netnstest.NS
-	guest              [2]*netnstest.NS
+	vm                 [2]*netnstest.NS
 	hosts              [2]*remote
 	servers            [2][]*exec.Cmd
 	epoch              uint64
@@ -79,15 +79,15 @@ func New(t *rig.TB, o Options) *Pair {
 	p.host.Addr("rep", "198.51.100.1/24")
 	p.peer.Addr("rep", "198.51.100.2/24")
 	keys := conntest.NewKeys(t)
-	neighbour(t, p.client, "eth0", guestIP, guestMAC)
+	neighbour(t, p.client, "eth0", vmIP, vmMAC)
 	set(t, p.client, "ipv4/ip_local_port_range", "1024 65535")
 	set(t, p.client, "ipv4/tcp_tw_reuse", "1")
 	set(t, p.client, "ipv4/tcp_no_metrics_save", "1")
 	for i, host := range []*netnstest.NS{p.host, p.peer} {
 		side := string(rune('a' + i))
-		p.guest[i] = netnstest.New(t, "guest-"+side)
-		set(t, p.guest[i], "ipv4/tcp_no_metrics_save", "1") // one round must not change the next
-		set(t, p.guest[i], "ipv4/tcp_max_tw_buckets", "200000")
+		p.vm[i] = netnstest.New(t, "guest-"+side)
+		set(t, p.vm[i], "ipv4/tcp_no_metrics_save", "1") // one round must not change the next
+		set(t, p.vm[i], "ipv4/tcp_max_tw_buckets", "200000")
 		var args []string
 		if o.Profile != "" && i == 0 {
 			args = []string{"-cpuprofile", o.Profile}
@@ -97,10 +97,10 @@ func New(t *rig.TB, o Options) *Pair {
 		p.hosts[i].must(ctx, "Open", Settings{Side: side, Dir: t.TempDir(), Keys: keys}, nil)
 		cancel()
 		go p.faults(p.hosts[i])
-		netnstest.NewVM(host, p.guest[i], netnstest.VMConfig{Tap: "tap" + side, MAC: guestMAC, Addrs: []string{guestIP + "/24"}})
+		netnstest.NewVM(host, p.vm[i], netnstest.VMConfig{Tap: "tap" + side, MAC: vmMAC, Addrs: []string{vmIP + "/24"}})
 		// What a copied state would bring along: the secondary's questions for its neighbours stay
 		// unanswered.
-		neighbour(t, p.guest[i], netnstest.GuestDevice, "192.0.2.1", p.client.Device("eth0").Attrs().HardwareAddr.String())
+		neighbour(t, p.vm[i], netnstest.VMDevice, "192.0.2.1", p.client.Device("eth0").Attrs().HardwareAddr.String())
 		p.serve(i)
 	}
 	return p
@@ -125,14 +125,14 @@ func neighbour(t *rig.TB, ns *netnstest.NS, dev, ip, mac string) {
 func (p *Pair) serve(i int) {
 	self, err := os.Executable()
 	p.t.Must(err)
-	c := p.guest[i].Command(p.t.Context(), self, "load", "-serve", "-ip", guestIP)
+	c := p.vm[i].Command(p.t.Context(), self, "load", "-serve", "-ip", vmIP)
 	c.Stderr = os.Stderr
 	in, err := c.StdinPipe() // open until this process ends, however it ends
 	p.t.Must(err)
 	p.t.Cleanup(func() { in.Close() })
 	out, err := c.StdoutPipe()
 	p.t.Must(err)
-	p.t.Must(p.guest[i].Start(c))
+	p.t.Must(p.vm[i].Start(c))
 	p.servers[i] = append(p.servers[i], c)
 	var ready [6]byte
 	if _, err := io.ReadFull(out, ready[:]); err != nil {
@@ -242,7 +242,7 @@ func (p *Pair) Load(kind string, each time.Duration) (Sample, error) {
 	p.takeFaults()
 	ctx, cancel := context.WithTimeout(p.t.Context(), each+20*time.Second)
 	defer cancel()
-	c := p.client.Command(ctx, self, "load", "-kind", kind, "-ip", guestIP, "-time", each.String())
+	c := p.client.Command(ctx, self, "load", "-kind", kind, "-ip", vmIP, "-time", each.String())
 	var out, text bytes.Buffer
 	c.Stdout, c.Stderr = &out, &text
 	var s Sample

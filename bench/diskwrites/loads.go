@@ -62,7 +62,7 @@ type writer struct {
 
 func (r *runner) measureWrites(t *rig.TB, system string) {
 	s := r.boot(t, system, r.template, fmt.Sprintf("%dG", diskSize/gib))
-	w := &writer{runner: r, subject: s, t: t, blocks: client.Blocks{Dial: s.lab.DialGuest, Disk: "vda", Set: workingSet, Places: r.places()}}
+	w := &writer{runner: r, subject: s, t: t, blocks: client.Blocks{Dial: s.lab.DialVM, Disk: "vda", Set: workingSet, Places: r.places()}}
 	repeat := func(load string, measure func()) {
 		for range r.RoundsOr(3, 1) {
 			if r.has(load) {

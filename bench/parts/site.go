@@ -60,7 +60,7 @@ func measureLab(t *rig.TB, o rig.Options, system string, add func(figure, unit s
 	l, err := vmlab.Up(t, opt)
 	t.Must(err)
 	var loads []client.Load
-	for _, g := range lab.ListGuests(l) {
+	for _, g := range lab.ListVMs(l) {
 		loads = append(loads, client.Load{Kind: client.UDPEcho, Name: g.Name, Host: g.IPv4, Rate: 10})
 	}
 	for range o.RoundsOr(3, 1) {

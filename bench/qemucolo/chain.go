@@ -77,7 +77,7 @@ func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	if c.Primary, err = c.launch(ctx, lab.HostA, o, primaryChardevs(c.dir), false); err != nil {
 		return c, err
 	}
-	if err := l.AwaitGuest(ctx); err != nil {
+	if err := l.AwaitVM(ctx); err != nil {
 		return c, fmt.Errorf("start QEMU's COLO: %w", err)
 	}
 	if o.BeforeCopy != nil {
@@ -134,7 +134,7 @@ func (c *Chain) launch(ctx context.Context, host string, o Options, chardevs []s
 	kernel, initrd, cmdline := c.lab.Boot()
 	cfg := qmp.QEMUConfig{
 		Name: "peer", Accel: qmp.TCG, CPU: c.lab.CPU(), Memory: o.Memory, SMP: o.SMP, Kernel: kernel, Initrd: initrd, Append: cmdline,
-		Tap: tap, MAC: lab.GuestMAC, Args: chardevs, Reach: []string{qmp.ReachEverything}, // its COLO uses the network itself
+		Tap: tap, MAC: lab.MACOfVM, Args: chardevs, Reach: []string{qmp.ReachEverything}, // its COLO uses the network itself
 		RunDir: c.runDir(host), // below the host's directory, where the lab's faults look for its QEMU
 	}
 	if o.Disk != "" {
@@ -238,7 +238,7 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 	if err := m.Run(ctx, "migrate-set-parameters", map[string]int{"x-checkpoint-delay": checkpointDelay}, nil); err != nil {
 		return err
 	}
-	return c.lab.AwaitGuest(ctx)
+	return c.lab.AwaitVM(ctx)
 }
 
 // TakeOver makes the secondary go on alone, in the order of QEMU's documentation: it leaves COLO

@@ -30,7 +30,7 @@ type ConnectingProbe struct {
 
 // StartConnectingProbe returns when the VM has answered once. That answer does not count.
 func StartConnectingProbe(t *TB, l *lab.Lab) *ConnectingProbe {
-	return startConnecting(t, func(ctx context.Context) (net.Conn, error) { return l.DialGuest(ctx, guest.PortEcho) })
+	return startConnecting(t, func(ctx context.Context) (net.Conn, error) { return l.DialVM(ctx, guest.PortEcho) })
 }
 
 func startConnecting(t *TB, dial func(context.Context) (net.Conn, error)) *ConnectingProbe {

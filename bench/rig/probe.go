@@ -42,7 +42,7 @@ func StartBusyProbe(t *TB, l *lab.Lab) *Probe {
 }
 
 func startProbe(t *TB, l *lab.Lab, rest time.Duration, sizes ...int) *Probe {
-	conn, err := l.DialGuest(t.Context(), guest.PortEcho)
+	conn, err := l.DialVM(t.Context(), guest.PortEcho)
 	t.Must(err)
 	t.Cleanup(func() { conn.Close() })
 	context.AfterFunc(t.Context(), func() { conn.Close() })

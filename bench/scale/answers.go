@@ -43,8 +43,8 @@ type webClient struct {
 
 func newWebClient(t *rig.TB, l *lab.Lab, scheme string, port int) webClient {
 	c := webClient{&http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialGuest(ctx, port) },
-	}, scheme + "://" + l.GuestIPv4()}
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialVM(ctx, port) },
+	}, scheme + "://" + l.IPv4OfVM()}
 	t.Cleanup(c.CloseIdleConnections)
 	return c
 }
@@ -197,7 +197,7 @@ func redisRow(name, title string, keys int, z sizes) row {
 	return row{name, answersTable, title, answerLimit, func(t *rig.TB, s *subject, add addFunc) {
 		conns := make([]net.Conn, redisClients)
 		for i := range conns {
-			conn, err := s.lab.DialGuest(t.Context(), redisPort)
+			conn, err := s.lab.DialVM(t.Context(), redisPort)
 			t.Must(err)
 			t.Cleanup(func() { conn.Close() })
 			t.Must(conn.SetDeadline(time.Now().Add(answerLimit)))

@@ -134,7 +134,7 @@ func warmUploadRow() row {
 }
 
 func (s *subject) openDisk() client.Blocks {
-	return client.Blocks{Dial: s.lab.DialGuest, Disk: "vda", Set: syncedSet, Places: 1024}
+	return client.Blocks{Dial: s.lab.DialVM, Disk: "vda", Set: syncedSet, Places: 1024}
 }
 
 // timeWrites returns the seconds that a load and its closing checkpoint take. No client asks the VM

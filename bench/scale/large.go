@@ -71,7 +71,7 @@ func suddenRow() row {
 func syncedRow(z sizes) row {
 	const writers, batch = 8, 128
 	return row{"synced-write", syncedTable, syncedTitle, loadLimit, func(t *rig.TB, s *subject, add addFunc) {
-		disk := client.Blocks{Dial: s.lab.DialGuest, Disk: "vda", Set: writtenSet, Places: batch}
+		disk := client.Blocks{Dial: s.lab.DialVM, Disk: "vda", Set: writtenSet, Places: batch}
 		writeBatch := func() { t.Must(disk.Scatter(t.Context(), 0, batch, writers)) }
 		writeBatch() // allocates the places
 		w := s.openWindow(t)

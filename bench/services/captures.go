@@ -58,7 +58,7 @@ func captureLoads(t *rig.TB, o rig.Options) {
 	dir, err := os.MkdirTemp("", "colod-captures-")
 	t.Must(err)
 	t.Logf("the files go to %s", dir)
-	g := bootGuest(t, lab.Options{Program: vmlab.Program(t)}, makeDisk(t), lockstep)
+	g := bootVM(t, lab.Options{Program: vmlab.Program(t)}, makeDisk(t), lockstep)
 	primary := g.awaitProtected(t, 0).Speaker
 	for _, host := range []string{lab.HostA, lab.HostB} {
 		file := filepath.Join(dir, "secondary.pcap")
@@ -96,7 +96,7 @@ func captureLoads(t *rig.TB, o rig.Options) {
 
 // saveCheckpoints writes one checkpoint per line. Not all have a report, and each one discards what
 // the secondary had done.
-func (g *guest) saveCheckpoints(t *rig.TB, file string) {
+func (g *vm) saveCheckpoints(t *rig.TB, file string) {
 	st := g.awaitProtected(t, 0)
 	var lines bytes.Buffer
 	write := func(r api.CheckpointRecord) error { return json.NewEncoder(&lines).Encode(r) }

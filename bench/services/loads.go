@@ -102,7 +102,7 @@ func runClients(ctx context.Context, l *lab.Lab, root, name string, count int, l
 	ctx, cancel := context.WithTimeout(ctx, length+2*time.Minute)
 	defer cancel()
 	cmd := l.Command(ctx, lab.Client, "unshare", "--mount", "chroot", root, "env", "TMPDIR=/tmp", "HOME=/root", "PATH=/usr/sbin:/usr/bin", "bash", "-c", clients, "clients.sh",
-		name, strconv.Itoa(int(length.Seconds())), l.GuestIPv4(), strconv.Itoa(count))
+		name, strconv.Itoa(int(length.Seconds())), l.IPv4OfVM(), strconv.Itoa(count))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = 5 * time.Second

@@ -91,12 +91,12 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	err = rig.Run(ctx, "services", o.Log, func(t *rig.TB) {
 		t.Must(vmlab.Sweep(ctx, o.Log))
 		disk, program := makeDisk(t), vmlab.Program(t)
-		var guests []*guest
+		var vms []*vm
 		boot := func(system string, releases map[string]string) {
-			g := bootGuest(t, lab.Options{Program: program, Releases: releases}, disk, system)
+			g := bootVM(t, lab.Options{Program: program, Releases: releases}, disk, system)
 			g.openSwitch(t)
 			g.setIdle(t, true)
-			guests, r.systems = append(guests, g), append(r.systems, system)
+			vms, r.systems = append(vms, g), append(r.systems, system)
 		}
 		for _, system := range chosen {
 			if system != base {
@@ -111,8 +111,8 @@ func run(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 				boot(system, map[string]string{lab.HostA: old, lab.HostB: old})
 			}
 		}
-		r.measureInTurns(t, guests)
-		for _, g := range guests {
+		r.measureInTurns(t, vms)
+		for _, g := range vms {
 			if g.isProtected() && r.Wants(takeoverCase) {
 				g.setIdle(t, false)
 				r.measureTakeovers(t, g)
@@ -169,10 +169,10 @@ const rounds = 3
 // measureInTurns loads one system at a time, while the others are idle. They take turns for each
 // load, because the speed of a shared machine changes within minutes. The order rotates with the
 // rounds.
-func (r *runner) measureInTurns(t *rig.TB, guests []*guest) {
+func (r *runner) measureInTurns(t *rig.TB, vms []*vm) {
 	for round := range r.RoundsOr(rounds, 1) {
 		for _, l := range r.loads {
-			r.measureRound(t, guests, l, round)
+			r.measureRound(t, vms, l, round)
 		}
 		if r.Save != nil {
 			t.Must(r.Save([]*report.Result{r.summarize()}))
@@ -181,13 +181,13 @@ func (r *runner) measureInTurns(t *rig.TB, guests []*guest) {
 }
 
 // measureRound gives each system one turn with a load.
-func (r *runner) measureRound(t *rig.TB, guests []*guest, l load, round int) {
+func (r *runner) measureRound(t *rig.TB, vms []*vm, l load, round int) {
 	rates := map[string]float64{} // of many clients, by system
-	for turn := range guests {
-		g := guests[(round+turn)%len(guests)]
+	for turn := range vms {
+		g := vms[(round+turn)%len(vms)]
 		if g.system == TwoAtOnce {
 			if !l.paced {
-				rates[g.system] = r.measureTwoAtOnce(t, l, guests[slices.Index(r.systems, native)], g)
+				rates[g.system] = r.measureTwoAtOnce(t, l, vms[slices.Index(r.systems, native)], g)
 			}
 			continue
 		}
@@ -223,7 +223,7 @@ const (
 )
 
 // prepareRun warms a load up, and returns for how long its clients must run.
-func (r *runner) prepareRun(t *rig.TB, g *guest, l load, clients int) time.Duration {
+func (r *runner) prepareRun(t *rig.TB, g *vm, l load, clients int) time.Duration {
 	// pgbench counts its logins as a part of its time, and in epochs they can take all of it.
 	return max((r.EachOr(15*time.Second, 4*time.Second) + g.warmUp(t, l, clients)).Truncate(time.Second), time.Second)
 }
@@ -236,7 +236,7 @@ func checkOutcome(t *rig.TB, l load, system string, o outcome) {
 }
 
 // measureLoad records the figures of one run, and returns its operations per second.
-func (r *runner) measureLoad(t *rig.TB, g *guest, l load, clients int) float64 {
+func (r *runner) measureLoad(t *rig.TB, g *vm, l load, clients int) float64 {
 	system, length := g.system, r.prepareRun(t, g, l, clients)
 	vCPU, began := g.findProcessor(t), time.Now()
 	var o outcome

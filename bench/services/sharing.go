@@ -22,22 +22,22 @@ const wantedShare = 0.8
 
 // measureTwoAtOnce runs a load on two unprotected VMs at once, each with many clients of its own.
 // It records and returns the lower rate, because a protected VM is as fast as its slower copy.
-func (r *runner) measureTwoAtOnce(t *rig.TB, l load, first, second *guest) float64 {
-	guests, clients := []*guest{first, second}, slices.Max(l.listClients())
+func (r *runner) measureTwoAtOnce(t *rig.TB, l load, first, second *vm) float64 {
+	vms, clients := []*vm{first, second}, slices.Max(l.listClients())
 	var length time.Duration
-	for _, g := range guests {
+	for _, g := range vms {
 		g.setIdle(t, false)
 		length = max(length, r.prepareRun(t, g, l, clients))
 	}
-	outcomes, errs := make([]outcome, len(guests)), make([]error, len(guests))
+	outcomes, errs := make([]outcome, len(vms)), make([]error, len(vms))
 	var running sync.WaitGroup
-	for i, g := range guests {
+	for i, g := range vms {
 		running.Go(func() { outcomes[i], errs[i] = g.runClients(t, l.name, clients, length) })
 	}
 	running.Wait()
 	t.Must(errors.Join(errs...))
 	var rates []float64
-	for i, g := range guests {
+	for i, g := range vms {
 		g.setIdle(t, true)
 		checkOutcome(t, l, TwoAtOnce, outcomes[i])
 		rates = append(rates, outcomes[i].computeRate(length))

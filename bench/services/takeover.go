@@ -22,7 +22,7 @@ const (
 )
 
 // measureTakeovers kills the primary's QEMU under clients.
-func (r *runner) measureTakeovers(t *rig.TB, g *guest) {
+func (r *runner) measureTakeovers(t *rig.TB, g *vm) {
 	for range r.RoundsOr(callsTakeovers, 1) {
 		r.measureTakeover(t, g, callsTitle, "sip", "postgresql")
 	}
@@ -35,7 +35,7 @@ func (r *runner) measureTakeovers(t *rig.TB, g *guest) {
 }
 
 // measureTakeover returns why operations have failed.
-func (r *runner) measureTakeover(t *rig.TB, g *guest, title string, names ...string) (bad []string) {
+func (r *runner) measureTakeover(t *rig.TB, g *vm, title string, names ...string) (bad []string) {
 	system, st := g.system, g.awaitProtected(t, 0)
 	outcomes, errs := make([]outcome, len(names)), make([]error, len(names))
 	var running sync.WaitGroup

@@ -12,7 +12,7 @@ import (
 // Frames calls fn with each Ethernet frame of a recording: those that the primary sent and those
 // that it received. The frame is valid until fn returns. whole reports whether the recording was
 // ended properly.
-func Frames(in io.Reader, fn func(at time.Time, fromGuest bool, ether []byte) error) (h *Header, whole bool, err error) {
+func Frames(in io.Reader, fn func(at time.Time, fromVM bool, ether []byte) error) (h *Header, whole bool, err error) {
 	r := bufio.NewReaderSize(in, 1<<20)
 	if h, _, err = begin(r); err != nil {
 		return nil, false, err
@@ -22,14 +22,14 @@ func Frames(in io.Reader, fn func(at time.Time, fromGuest bool, ether []byte) er
 	var o outcome
 	err = blocks(r, func(rd *reader) error {
 		for len(rd.b) > 0 && rd.err == nil && !whole {
-			kind, guest := rd.byte(), false
+			kind, vm := rd.byte(), false
 			var buf []byte
 			switch kind {
 			case evPrimary:
 				mono += rd.int()
 				rd.int()
 				rd.int()
-				buf, guest = rd.bytes(), true
+				buf, vm = rd.bytes(), true
 			case evInput:
 				mono += rd.int()
 				buf = rd.bytes()
@@ -47,7 +47,7 @@ func Frames(in io.Reader, fn func(at time.Time, fromGuest bool, ether []byte) er
 				skip(rd, kind, &d)
 			}
 			if rd.err == nil && len(buf) > frame.VnetLen {
-				if err := fn(h.Started.Add(time.Duration(mono-h.Mono)), guest, buf[frame.VnetLen:]); err != nil {
+				if err := fn(h.Started.Add(time.Duration(mono-h.Mono)), vm, buf[frame.VnetLen:]); err != nil {
 					return err
 				}
 			}

@@ -39,9 +39,9 @@ type pair struct {
 }
 
 type conn struct {
-	guest, client frametest.Addr
-	iss, siss     uint32
-	off           uint32
+	vm, client frametest.Addr
+	iss, siss  uint32
+	off        uint32
 }
 
 func newPair(seed uint64, rules []compare.Tolerance) *pair {
@@ -125,10 +125,10 @@ func (p *pair) checkpoint() {
 
 func (p *pair) open() {
 	i := len(p.conns)
-	c := &conn{guest: frametest.A("192.0.2.10:80"), client: frametest.A(fmt.Sprintf("198.51.100.7:%d", 20000+i)), iss: p.rng.Uint32(), siss: p.rng.Uint32()}
+	c := &conn{vm: frametest.A("192.0.2.10:80"), client: frametest.A(fmt.Sprintf("198.51.100.7:%d", 20000+i)), iss: p.rng.Uint32(), siss: p.rng.Uint32()}
 	p.conns = append(p.conns, c)
 	syn := func(iss uint32) []byte {
-		return frametest.TCP{Src: c.guest, Dst: c.client, Seq: iss, Ack: 1001, Flags: frame.SYN | frame.ACK, Window: 65000, Options: frametest.SYNOptions(1460, 7, uint32(p.now/1e6), 7)}.Bytes()
+		return frametest.TCP{Src: c.vm, Dst: c.client, Seq: iss, Ack: 1001, Flags: frame.SYN | frame.ACK, Window: 65000, Options: frametest.SYNOptions(1460, 7, uint32(p.now/1e6), 7)}.Bytes()
 	}
 	p.d.Secondary(p.now, p.frame(syn(c.siss)))
 	p.act()
@@ -140,7 +140,7 @@ func (p *pair) open() {
 
 // client acknowledges what was sent.
 func (p *pair) client(c *conn) {
-	buf := frametest.TCP{Src: c.client, Dst: c.guest, Seq: 1001, Ack: c.iss + 1 + c.off, Flags: frame.ACK, Window: 65000, Options: frametest.TS(7, uint32(p.now/1e6))}.Bytes()
+	buf := frametest.TCP{Src: c.client, Dst: c.vm, Seq: 1001, Ack: c.iss + 1 + c.off, Flags: frame.ACK, Window: 65000, Options: frametest.TS(7, uint32(p.now/1e6))}.Bytes()
 	var q frame.Parsed
 	frame.Parse(buf, &q)
 	p.d.Input(p.now, &q)
@@ -161,7 +161,7 @@ func (p *pair) answer(c *conn) {
 	send := func(iss uint32, data []byte, to func(*compare.Frame)) {
 		for at := 0; at < len(data); {
 			n := min(len(data)-at, 100+p.rng.IntN(1400))
-			to(p.frame(frametest.TCP{Src: c.guest, Dst: c.client, Seq: iss + 1 + c.off + uint32(at), Ack: 1001, Flags: frame.ACK, Window: 500,
+			to(p.frame(frametest.TCP{Src: c.vm, Dst: c.client, Seq: iss + 1 + c.off + uint32(at), Ack: 1001, Flags: frame.ACK, Window: 500,
 				Options: frametest.TS(uint32(p.now/1e6), 7), Payload: data[at : at+n]}.Bytes()))
 			at += n
 			p.act()
@@ -416,14 +416,14 @@ func TestFrames(t *testing.T) {
 	must.OK(t, err)
 	var n [2]int
 	last := h.Started
-	_, whole, err := Frames(bytes.NewReader(data), func(at time.Time, fromGuest bool, ether []byte) error {
+	_, whole, err := Frames(bytes.NewReader(data), func(at time.Time, fromVM bool, ether []byte) error {
 		var p frame.Parsed
 		frame.Parse(append(make([]byte, frame.VnetLen), ether...), &p)
 		if p.Kind != frame.KindTCP && p.Kind != frame.KindUDP || at.Before(last) {
 			t.Fatalf("frame %v at %v after %v", p.Kind, at, last)
 		}
 		last = at
-		if fromGuest {
+		if fromVM {
 			n[0]++
 		} else {
 			n[1]++

@@ -94,8 +94,8 @@ func (c *Client) Audit(ctx context.Context, limit int, name string) ([]AuditEntr
 }
 
 // Stop asks the daemon to stop.
-func (c *Client) Stop(ctx context.Context, withGuests bool) error {
-	return c.do(ctx, http.MethodPost, "/v1/stop", map[string]any{"with_guests": withGuests}, nil)
+func (c *Client) Stop(ctx context.Context, withVMs bool) error {
+	return c.do(ctx, http.MethodPost, "/v1/stop", map[string]any{"with_guests": withVMs}, nil)
 }
 
 // HandOver asks the daemon to prepare for the shutdown of its host, and waits until the daemon is

@@ -25,19 +25,19 @@ import (
 
 // countedPath counts the checkpoints whose output was released.
 type countedPath struct {
-	platform.GuestPath
+	platform.VMDataPath
 	covers atomic.Int32
 }
 
 func (p *countedPath) Cover(n uint64, at time.Time, done func(error)) {
 	p.covers.Add(1)
-	p.GuestPath.Cover(n, at, done)
+	p.VMDataPath.Cover(n, at, done)
 }
 
 // runAhead returns when a's VM has resumed from a checkpoint that the secondary has not answered.
 func runAhead(t *testing.T, a *testSide) (*runahead.Lead, *countedPath) {
 	lead, path := a.Sessions.shared.Load().findLead(), &countedPath{}
-	a.loop.call(func() { path.GuestPath, a.data = a.data, path })
+	a.loop.call(func() { path.VMDataPath, a.data = a.data, path })
 	if lead.Allow(true); !lead.Begin() { // as the relay would: these QEMUs send no state
 		t.Fatal("the primary does not run ahead")
 	}
@@ -88,7 +88,7 @@ func TestLevelReleasesOnce(t *testing.T) {
 			t.Fatalf("%s: %d releases", when, path.covers.Load())
 		}
 	}
-	step("begun", 0, func(s *protection) { path.GuestPath, a.data, s.release = a.data, path, r })
+	step("begun", 0, func(s *protection) { path.VMDataPath, a.data, s.release = a.data, path, r })
 	step("paused", 0, func(*protection) { a.noteStopped(r.n) })
 	step("received", 1, func(s *protection) { r.receivedAt = time.Now(); a.releaseLevel(s, r) })
 	step("resumed", 1, func(s *protection) { a.releaseOutput(s, r.n, time.Now(), func(err string) { told <- err }) })

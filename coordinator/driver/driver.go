@@ -125,7 +125,7 @@ type Driver struct {
 	memory session.Memory // the first copy of the memory to a secondary
 	sizes  *machine.Sizes // the VM's memory and number of processors, now and at its next start
 	cards  *cards.Cards
-	data   platform.GuestPath // the data paths of all network cards, as one
+	data   platform.VMDataPath // the data paths of all network cards, as one
 
 	backups  backup.Backups
 	notes    *notes
@@ -150,7 +150,7 @@ type Driver struct {
 	Peers    Peers
 	Sessions Sessions
 	Custody  *custody.Custody
-	Console  *console.Guest
+	Console  *console.VM
 	Crashes  *crash.Crashes
 	Reports  Reports
 }
@@ -223,7 +223,7 @@ func New(o Options) (*Driver, error) {
 	d.Reports.open(reportsOptions{HostConfig: self, VMConfig: cfg, Cards: d.cards, Log: d.log, Present: d.Config})
 	d.loop.machine = pair.New(fillSettings(pair.Config{
 		VM: cfg.Name, Self: d.host, Peers: cfg.Peers(d.host), First: cfg.First(d.host), Outside: o.Outside,
-		Guest: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),
+		Fingerprint: d.sizes.Fingerprint(), Cards: len(cfg.Cards()), Identity: d.openHistory(saved),
 		RebootCrashed: cfg.VM.RebootCrashed(), IdleInterval: cfg.Checkpoint.IdleInterval.D(),
 	}, cfg))
 	d.workers = newWorkers()
@@ -564,7 +564,7 @@ func (d *Driver) offer(from string, p pair.Prepare, disks []int64) bool {
 		return false
 	}
 	size := machine.SizeOf(d.sizes.Asked(&p))
-	d.reserved.guest = uint64(size.Memory)
+	d.reserved.vm = uint64(size.Memory)
 	otherCD := d.excuseCDs(from, &p)
 	if d.qemu.Load() == nil {
 		needs := needs(d.Config(), d.domain, nil, size)

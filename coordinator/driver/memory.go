@@ -23,8 +23,8 @@ import (
 // compared (d.sizes). Tunnels says that the network card offers the segmentation of tunnelled
 // packets. pair.Prepare (message.go there) explains the other fields.
 
-// savedGuest is a snapshot's description of the VM whose memory the snapshot holds.
-type savedGuest struct {
+// savedVM is a snapshot's description of the VM whose memory the snapshot holds.
+type savedVM struct {
 	pair.Prepare
 	Needs placement.Needs `json:"needs"`
 }
@@ -52,7 +52,7 @@ func (d *Driver) describeForSnapshot() (json.RawMessage, error) {
 	if why := explainNoCopy(h.QEMU, d.cfg); why != "" {
 		return nil, errors.New(why)
 	}
-	s := savedGuest{Guest: d.sizes.Fingerprint(), Needs: needs(d.Config(), d.domain, h, h.size())}
+	s := savedVM{Fingerprint: d.sizes.Fingerprint(), Needs: needs(d.Config(), d.domain, h, h.size())}
 	d.describe(&s.Prepare, h)
 	return json.Marshal(s)
 }
@@ -89,14 +89,14 @@ func (d *Driver) checkSavedVM(raw json.RawMessage) error {
 
 // readModel decodes a snapshot's description of the VM, and checks that this host can run it.
 func (d *Driver) readModel(raw json.RawMessage) (*model, error) {
-	var s savedGuest
+	var s savedVM
 	if err := json.Unmarshal(raw, &s); err != nil {
 		return nil, fmt.Errorf("read the snapshot's description of the VM: %w", err)
 	}
 	m := &model{size: machine.SizeOf(d.sizes.Asked(&s.Prepare)), asked: s.Prepare}
 	m.sizes = d.sizes.Agree(&s.Prepare)
 	// Agree has put this host's fingerprint into s if the two machines differ only in their sizes.
-	if s.Guest != d.sizes.Fingerprint() {
+	if s.Fingerprint != d.sizes.Fingerprint() {
 		return nil, errors.New("the VM's configuration describes a different machine than the snapshot does")
 	}
 	if why := machine.OtherCDROM(d.cfg, &s.Prepare, d.host, "of the snapshot"); why != "" {

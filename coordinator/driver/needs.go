@@ -71,11 +71,11 @@ func (d *Driver) ReadNeeds() placement.Needs {
 // at once.
 type reservation struct {
 	bytes atomic.Uint64
-	guest uint64      // the VM's memory in the newest request for a secondary; loop only
+	vm    uint64      // the VM's memory in the newest request for a secondary; loop only
 	copy  atomic.Bool // this host has the secondary
 }
 
-func (r *reservation) make() { r.bytes.Store(placement.SecondaryMemory(r.guest)) }
+func (r *reservation) make() { r.bytes.Store(placement.SecondaryMemory(r.vm)) }
 
 func (r *reservation) drop() {
 	r.bytes.Store(0)

@@ -14,10 +14,10 @@ import (
 // TestReservation: what is kept for secondaries that are being made is not free for others, and
 // only as long.
 func TestReservation(t *testing.T) {
-	const guest, free = 1 << 30, 5 << 30
-	need := placement.SecondaryMemory(guest)
+	const vm, free = 1 << 30, 5 << 30
+	need := placement.SecondaryMemory(vm)
 	a, b := &Driver{}, &Driver{}
-	a.reserved.guest, b.reserved.guest = guest, guest
+	a.reserved.vm, b.reserved.vm = vm, vm
 	expect := func(want uint64) {
 		t.Helper()
 		if got := Unreserved(free, []*Driver{a, b}); got != want {
@@ -38,7 +38,7 @@ func TestReservation(t *testing.T) {
 	expect(free - need)
 	b.reserved.drop()
 	expect(free)
-	a.reserved.guest = 8 * guest
+	a.reserved.vm = 8 * vm
 	a.reserved.make()
 	expect(0)
 }

@@ -32,11 +32,11 @@ const restTimeout = 15 * time.Second
 // errPrimaryElsewhere keeps Rest from shutting down a VM whose primary is not on this host.
 var errPrimaryElsewhere = errors.New("the VM does not run here")
 
-// Rest brings the pair machine to rest, within restTimeout and the VM's grace time. With withGuest,
+// Rest brings the pair machine to rest, within restTimeout and the VM's grace time. With withVM,
 // it first shuts the VM down if the primary is on this host, but does not kill a VM that is too
 // slow. A primary on another host keeps running in either case, and only its secondary here ends.
-func (d *Driver) Rest(withGuest bool) {
-	if withGuest {
+func (d *Driver) Rest(withVM bool) {
+	if withVM {
 		grace := d.Config().VM.Grace.D()
 		ctx, cancel := context.WithTimeout(context.Background(), grace+restTimeout/3)
 		err := d.askIf(ctx, pair.Ask{Op: pair.OpStop, Grace: grace, Orderly: true}, func() error {

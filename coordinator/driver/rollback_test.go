@@ -132,7 +132,7 @@ func TestRollbackToMemory(t *testing.T) {
 			s.Memory.Size = 1
 		}
 		if err == nil {
-			s.Memory.Guest, err = a.describeForSnapshot()
+			s.Memory.VM, err = a.describeForSnapshot()
 		}
 		if err == nil {
 			err = errors.Join(os.Rename(l.Disks[0].Path+".snapshots/old.memory.part", l.Disks[0].Path+".snapshots/old.memory"), l.Describe(s))

@@ -63,7 +63,7 @@ func TestDeadSecondaryIsForgotten(t *testing.T) {
 
 // A start on a host whose images are outdated because the VM runs on the other host is refused for
 // that, and not with what to remove so that the outdated images are used.
-func TestStartBesideTheRunningGuest(t *testing.T) {
+func TestStartBesideTheRunningVM(t *testing.T) {
 	p := newTestPair(t)
 	p.change = func(c *config.Pair) { c.AutoProtect = false }
 	p.start("a").awaitState("solo", "speaker")

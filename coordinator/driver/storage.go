@@ -27,7 +27,7 @@ func (d *Driver) openDisks(history identity.History) {
 	})
 	d.disks.RequestOptions = storage.RequestOptions{
 		Where: d.where, Record: d.LastRecord, Released: func() error { return d.Custody.Free() }, Ask: d.Ask, Backups: &d.backups,
-		Guest: d.describeForSnapshot, Fits: d.checkSavedVM,
+		DescribeVM: d.describeForSnapshot, Fits: d.checkSavedVM,
 		Witness: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, d.witnessLimit)
 			defer cancel()

@@ -36,7 +36,7 @@ func MakeShare(now time.Time, st *api.NodeStatus, sample *metrics.Snapshot, tren
 // that of the host that answers. cluster supplies what is known of the hosts that did not answer.
 func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api.Overview {
 	o := api.Overview{Node: shares[0].Node, Witness: shares[0].Witness, Guests: []api.OverviewGuest{}}
-	hosts, guests := map[string]api.OverviewHost{}, map[string][]api.OverviewGuest{}
+	hosts, vms := map[string]api.OverviewHost{}, map[string][]api.OverviewGuest{}
 	for _, share := range shares {
 		h := share.Hosts[0]
 		if i := slices.IndexFunc(cluster.Nodes, func(n api.ClusterNode) bool { return n.Name == h.Name }); i >= 0 {
@@ -45,21 +45,21 @@ func MergeShares(now time.Time, shares []api.Overview, cluster *api.Cluster) api
 		}
 		hosts[h.Name], o.Hosts = h, append(o.Hosts, h)
 		for _, g := range share.Guests {
-			guests[g.Status.Pair] = append(guests[g.Status.Pair], g)
+			vms[g.Status.Pair] = append(vms[g.Status.Pair], g)
 		}
 	}
 	slices.SortFunc(o.Hosts, func(a, b api.OverviewHost) int { return strings.Compare(a.Name, b.Name) })
 	for _, p := range cluster.Pairs {
 		for _, v := range p.Views {
 			if h := hosts[v.Node]; h.Problem != "" {
-				guests[p.Name] = append(guests[p.Name], makeVMFromView(&p, &v, &h))
+				vms[p.Name] = append(vms[p.Name], makeVMFromView(&p, &v, &h))
 			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(guests)) {
-		o.Guests = append(o.Guests, mergeVMReports(guests[name], o.Node, hosts))
+	for _, name := range slices.Sorted(maps.Keys(vms)) {
+		o.Guests = append(o.Guests, mergeVMReports(vms[name], o.Node, hosts))
 	}
-	judgeSite(now, &o, slices.Concat(slices.Collect(maps.Values(guests))...))
+	judgeSite(now, &o, slices.Concat(slices.Collect(maps.Values(vms))...))
 	return o
 }
 

@@ -11,13 +11,13 @@ import (
 	"colod/coordinator/witness/registry"
 )
 
-// DescribeGuest returns a VM's condition for package notify, which sends messages to people. It
+// DescribeVM returns a VM's condition for package notify, which sends messages to people. It
 // runs every second, so it uses only what a host knows without asking: its own status and
 // supervised parts, and the views of the hosts that are alive.
 //
 // The primary's host sends the messages. If that host is not alive, the first of the other hosts by
 // name does.
-func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart, others []registry.View) notify.Guest {
+func DescribeVM(now time.Time, st *api.PairStatus, parts []api.SupervisedPart, others []registry.View) notify.VM {
 	reports := []api.OverviewGuest{{Status: *st}}
 	hosts := []api.OverviewHost{{Name: st.Node, Up: true, Supervision: parts}}
 	sender := st.Node
@@ -36,7 +36,7 @@ func DescribeGuest(now time.Time, st *api.PairStatus, parts []api.SupervisedPart
 		hosts = append(hosts, api.OverviewHost{Name: p.Node, Up: p.Up})
 	}
 	v := JudgeVM(now, reports, hosts)
-	g := notify.Guest{Name: st.Pair, Condition: ConditionOf(v), Primary: st.Speaker, Reason: st.Reason, Held: st.Maintenance != nil}
+	g := notify.VM{Name: st.Pair, Condition: ConditionOf(v), Primary: st.Speaker, Reason: st.Reason, Held: st.Maintenance != nil}
 	if v.Code == verdict.Halted || v.Code == verdict.NoNetwork || g.Condition == notify.Damaged {
 		g.Reason = v.Why // the pair machine's state does not show these faults
 	}

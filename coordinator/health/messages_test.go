@@ -11,7 +11,7 @@ import (
 	"colod/coordinator/witness/registry"
 )
 
-func TestDescribeGuest(t *testing.T) {
+func TestDescribeVM(t *testing.T) {
 	view := func(host, role, state string) registry.View {
 		return registry.View{Node: host, Role: role, State: state, Protected: state == "protected"}
 	}
@@ -34,7 +34,7 @@ func TestDescribeGuest(t *testing.T) {
 		"not served here, but there":    {api.PairStatus{Role: "none", State: "idle"}, []registry.View{view("a", "speaker", "solo")}, "unprotected a false"},
 	} {
 		c.st.Node = "b"
-		g := DescribeGuest(time.Now(), &c.st, nil, c.others)
+		g := DescribeVM(time.Now(), &c.st, nil, c.others)
 		if got := fmt.Sprint(g.Condition, " ", g.Primary, " ", g.Ours); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
@@ -45,7 +45,7 @@ func TestDescribeGuest(t *testing.T) {
 func TestHungOnlyCopy(t *testing.T) {
 	parts := []api.SupervisedPart{{Part: "pair/g/vm", State: "failed", Reason: "silent"}, {Part: "pair/h/vm", State: "suspect", Reason: "slow"}}
 	for name, want := range map[string]notify.Condition{"g": notify.NotServed, "h": notify.Unprotected} {
-		g := DescribeGuest(time.Now(), &api.PairStatus{Pair: name, Node: "a", Speaker: "a", Role: "speaker", State: "solo"}, parts, nil)
+		g := DescribeVM(time.Now(), &api.PairStatus{Pair: name, Node: "a", Speaker: "a", Role: "speaker", State: "solo"}, parts, nil)
 		if g.Condition != want || strings.Contains(g.Reason, "silent") != (name == "g") {
 			t.Errorf("%s: %+v", name, g)
 		}

@@ -100,7 +100,7 @@ func convertFinding(f *alerts.Finding, host string) verdict.Issue {
 	if f.Reason != "" {
 		why += ": " + f.Reason
 	}
-	return verdict.Issue{Code: f.Name, Level: level, Why: sentence(why), Advice: f.Advice, VM: f.Guest, Host: host, Key: f.Key}
+	return verdict.Issue{Code: f.Name, Level: level, Why: sentence(why), Advice: f.Advice, VM: f.VM, Host: host, Key: f.Key}
 }
 
 func convertFallback(f fallback.Fallback, host string) verdict.Issue {

@@ -39,8 +39,8 @@ func (h *Host) ClaimQEMU(ctx context.Context, dir string, f qmp.Foreign) (platfo
 	return newHostQEMU(ctx, qemu), nil
 }
 
-// guestPorts reads the VLANs and the isolation of the VM's taps on their bridges.
-func guestPorts(taps []string) (map[string]*machine.Port, error) {
+// vmPorts reads the VLANs and the isolation of the VM's taps on their bridges.
+func vmPorts(taps []string) (map[string]*machine.Port, error) {
 	all := map[string]*machine.Port{}
 	for _, tap := range taps {
 		p, err := netfilter.PortOf(tap)
@@ -75,7 +75,7 @@ func (h *Host) InspectQEMU(ctx context.Context, p *config.Pair, monitor string) 
 	if err != nil {
 		return nil, nil, err
 	}
-	if got.Ports, err = guestPorts(got.Process.Taps); err != nil {
+	if got.Ports, err = vmPorts(got.Process.Taps); err != nil {
 		return nil, nil, err
 	}
 	got.Variables = machine.Variables(p, h.stateDir)

@@ -71,17 +71,17 @@ func findFacts(ctx context.Context, binary string, kvm bool) registry.Node {
 			f.Models = append(f.Models, c.Name)
 		}
 	}
-	f.Guests = guestCPUs(all)
+	f.Guests = vmCPUs(all)
 	info, _ := os.ReadFile("/proc/cpuinfo")
 	f.CPU, f.CPUFlags = platform.CPUInfo(info)
 	return f
 }
 
-// guestCPUs returns those of placement's CPU models that a VM can have on this host. The old model
+// vmCPUs returns those of placement's CPU models that a VM can have on this host. The old model
 // is always among them: KVM on Intel hosts reports that it lacks AMD's virtualisation, but no VM
 // gets that feature anyway.
-func guestCPUs(all []*qmp.Abilities) []string {
-	models := qmp.GuestCPUs(all, placement.CPUs)
+func vmCPUs(all []*qmp.Abilities) []string {
+	models := qmp.ListCPUModels(all, placement.CPUs)
 	if !slices.Contains(models, placement.OldCPU) {
 		models = append(slices.Clone(models), placement.OldCPU)
 	}

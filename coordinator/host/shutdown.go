@@ -14,9 +14,9 @@ import (
 	"colod/qmp/agent"
 )
 
-// ShutDownGuests asks the operating system of each VM that runs without a colod to shut down. It
+// ShutDownVMs asks the operating system of each VM that runs without a colod to shut down. It
 // waits until their QEMUs have ended, or until ctx ends. It reports what it does to out.
-func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
+func ShutDownVMs(ctx context.Context, runDir string, out io.Writer) error {
 	vms, err := os.ReadDir(platform.VMDir(runDir, ""))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -29,7 +29,7 @@ func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 	for i, e := range vms {
 		wg.Go(func() {
 			dir := filepath.Join(platform.VMDir(runDir, ""), e.Name())
-			if err := shutDownGuest(ctx, dir, out); err != nil && !errors.Is(err, qmp.ErrNoQEMU) {
+			if err := shutDownVM(ctx, dir, out); err != nil && !errors.Is(err, qmp.ErrNoQEMU) {
 				errs[i] = fmt.Errorf("shut down VM %s: %w", e.Name(), err)
 			}
 		})
@@ -38,7 +38,7 @@ func ShutDownGuests(ctx context.Context, runDir string, out io.Writer) error {
 	return errors.Join(errs...)
 }
 
-func shutDownGuest(ctx context.Context, dir string, out io.Writer) error {
+func shutDownVM(ctx context.Context, dir string, out io.Writer) error {
 	qemu, err := qmp.Adopt(ctx, dir)
 	if err != nil {
 		return err

@@ -32,9 +32,9 @@ func (w *lastWord) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestShutDownGuests: a VM that has lost its colod has its power button pressed, and is resumed
+// TestShutDownVMs: a VM that has lost its colod has its power button pressed, and is resumed
 // first if it was paused. What an earlier QEMU has left behind is ignored.
-func TestShutDownGuests(t *testing.T) {
+func TestShutDownVMs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var mu sync.Mutex
@@ -69,7 +69,7 @@ func TestShutDownGuests(t *testing.T) {
 		must.OK(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "vm.json"), []byte(registry), 0o600)))
 	}
 	said := &lastWord{cancel: cancel}
-	err = ShutDownGuests(ctx, run, said)
+	err = ShutDownVMs(ctx, run, said)
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "guest1") || strings.Contains(err.Error(), "guest2") {
 		t.Errorf("the guest that still runs is not named alone: %v", err)
 	}
@@ -81,7 +81,7 @@ func TestShutDownGuests(t *testing.T) {
 	if !agentAsked.Load() {
 		t.Error("the agent of a guest with Windows was not asked")
 	}
-	if err := ShutDownGuests(t.Context(), filepath.Join(run, "none"), said); err != nil {
+	if err := ShutDownVMs(t.Context(), filepath.Join(run, "none"), said); err != nil {
 		t.Errorf("without a directory: %v", err)
 	}
 }

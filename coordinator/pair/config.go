@@ -13,7 +13,7 @@ type Config struct {
 	Peers       []string // the other hosts, in the order of the VM's list
 	First       bool     // this host is the primary of a new VM
 	Outside     bool     // Choose may find a host that is not in the list
-	Guest       string   // fingerprint of the VM's hardware; must be equal on both hosts
+	Fingerprint string   // fingerprint of the VM's hardware; must be equal on both hosts
 	Cards       int      // network cards of the VM
 	AutoProtect bool     // protect again without being asked
 	// Fencing makes this host fence another host (the action Fence) before it takes that host's

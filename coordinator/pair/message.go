@@ -100,13 +100,13 @@ type (
 	}
 	// Prepare asks a ready host to start a secondary.
 	//
-	// Guest is a fingerprint of the hardware that the VM sees. Secret is the session's secret. The
+	// Fingerprint is a fingerprint of the hardware that the VM sees. Secret is the session's secret. The
 	// primary's driver fills in Secret and the description of the running VM, which follows.
 	//
 	// NoTunnels says that the VM's network card offers no segmentation of tunnels. Machine is the
 	// versioned machine type that the VM runs on. CDROMs are the sizes of its CD images in bytes, 0
 	// for unknown sizes. Variables is the size of its UEFI variables, 0 for a VM without them.
-	// Disks are the present sizes of its disks. If these differ from the configuration, GuestNow is
+	// Disks are the present sizes of its disks. If these differ from the configuration, FingerprintNow is
 	// the fingerprint with the present sizes. CPU is the model with the flags that QEMU was
 	// launched with, and Accel is kvm or tcg.
 	//
@@ -119,24 +119,24 @@ type (
 	// STORED FORMAT: a snapshot with memory describes its VM by this message, so no JSON name may
 	// change.
 	Prepare struct {
-		Session    string  `json:"session"`
-		Generation uint64  `json:"generation"`
-		Guest      string  `json:"guest"`
-		Secret     string  `json:"secret,omitempty"`
-		NoTunnels  bool    `json:"no_tunnels,omitempty"`
-		Machine    string  `json:"machine,omitempty"`
-		CDROMs     []int64 `json:"cdroms,omitempty"`
-		Variables  int64   `json:"variables,omitempty"`
-		Disks      []int64 `json:"disks,omitempty"`
-		Data       []int64 `json:"data,omitempty"` // about how many bytes a copy of each disk takes
-		GuestNow   string  `json:"guest_now,omitempty"`
-		Doubtful   bool    `json:"doubtful,omitempty"`
-		KeepFormer bool    `json:"keep_former,omitempty"`
-		Overwrite  bool    `json:"overwrite,omitempty"`
-		Memory     int64   `json:"memory,omitempty"`
-		SMP        int     `json:"smp,omitempty"`
-		CPU        string  `json:"cpu,omitempty"`
-		Accel      string  `json:"accel,omitempty"`
+		Session        string  `json:"session"`
+		Generation     uint64  `json:"generation"`
+		Fingerprint    string  `json:"guest"`
+		Secret         string  `json:"secret,omitempty"`
+		NoTunnels      bool    `json:"no_tunnels,omitempty"`
+		Machine        string  `json:"machine,omitempty"`
+		CDROMs         []int64 `json:"cdroms,omitempty"`
+		Variables      int64   `json:"variables,omitempty"`
+		Disks          []int64 `json:"disks,omitempty"`
+		Data           []int64 `json:"data,omitempty"` // about how many bytes a copy of each disk takes
+		FingerprintNow string  `json:"guest_now,omitempty"`
+		Doubtful       bool    `json:"doubtful,omitempty"`
+		KeepFormer     bool    `json:"keep_former,omitempty"`
+		Overwrite      bool    `json:"overwrite,omitempty"`
+		Memory         int64   `json:"memory,omitempty"`
+		SMP            int     `json:"smp,omitempty"`
+		CPU            string  `json:"cpu,omitempty"`
+		Accel          string  `json:"accel,omitempty"`
 
 		Vendor string          `json:"vendor,omitempty"` // of the primary's processor
 		MTUs   []int           `json:"mtus,omitempty"`   // that the VM's network cards need
@@ -236,17 +236,17 @@ func (Request) Kind() string      { return "request" }
 
 // Limits on the fields of a message from another host.
 const (
-	maxSession = 64
-	maxReason  = 1024
-	maxGuest   = 128
-	maxToken   = 128
-	maxHost    = 253
-	maxCDROMs  = 64
-	maxDisks   = 64
-	maxMemory  = 64 << 40
-	maxSMP     = 255
-	maxCPU     = 8192
-	maxCards   = 255
+	maxSession     = 64
+	maxReason      = 1024
+	maxFingerprint = 128
+	maxToken       = 128
+	maxHost        = 253
+	maxCDROMs      = 64
+	maxDisks       = 64
+	maxMemory      = 64 << 40
+	maxSMP         = 255
+	maxCPU         = 8192
+	maxCards       = 255
 )
 
 // checkSize checks the memory and the processors of a VM. Both are 0 if the sender has left them
@@ -317,8 +317,8 @@ func (m Status) check() error {
 }
 
 func (m Prepare) check() error {
-	if len(m.Guest) > maxGuest || len(m.GuestNow) > maxGuest || len(m.Secret) > maxToken {
-		return fmt.Errorf("VM fingerprint or secret of %d and %d bytes is too long", len(m.Guest), len(m.Secret))
+	if len(m.Fingerprint) > maxFingerprint || len(m.FingerprintNow) > maxFingerprint || len(m.Secret) > maxToken {
+		return fmt.Errorf("VM fingerprint or secret of %d and %d bytes is too long", len(m.Fingerprint), len(m.Secret))
 	}
 	if len(m.CDROMs) > maxCDROMs {
 		return fmt.Errorf("%d CDs, at most %d allowed", len(m.CDROMs), maxCDROMs)

@@ -15,7 +15,7 @@ import (
 // samples is one valid message of each kind.
 var samples = []Message{
 	Status{Boot: 1 << 47, State: Checkpointing, Role: Primary, Generation: 7, HasQEMU: true, Session: "ab-1", Reason: "protected by host b"},
-	Prepare{Session: "ab-1", Generation: 7, Guest: "0011", Secret: strings.Repeat("0f", 32)},
+	Prepare{Session: "ab-1", Generation: 7, Fingerprint: "0011", Secret: strings.Repeat("0f", 32)},
 	Prepared{Session: "ab-1"},
 	Refused{Session: "ab-1", Reason: "no room"},
 	Armed{Session: "ab-1", Record: witness.Record{VM: "g", Generation: 8, Primary: "a", Secondary: "b", Reason: "protected"}},

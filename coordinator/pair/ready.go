@@ -8,7 +8,7 @@ import "colod/coordinator/pair/internal/coldstart"
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
 //     write is in flight, and WitnessDown says that the witness does not answer.
-//   - Prepare is the request for a secondary. Its Guest is a fingerprint of the VM's hardware, and
+//   - Prepare is the request for a secondary. Its Fingerprint is a fingerprint of the VM's hardware, and
 //     its Generation the version of the record that the sender knows.
 //   - m.cfg.First says that this host is the first in the VM's list, and writes the first record.
 //   - m.handover.on says that this host is shutting down (handover.go).
@@ -169,7 +169,7 @@ func (st *readyState) answerOffer() {
 		refuse("host " + m.cfg.Self + " is " + m.state.Word() + ": " + m.reason)
 	case m.peers.isStranger(from):
 		refuse(m.peers.explainStranger(from))
-	case p.Guest != m.cfg.Guest:
+	case p.Fingerprint != m.cfg.Fingerprint:
 		refuse("the VM is configured differently on host " + m.cfg.Self + ": compare vm, disks, cdroms, and mac, mtu and pci of each network card in both hosts' files")
 	case m.state == Idle || !m.path.muted:
 		// Wait until the record is read, an earlier QEMU has ended, and output is blocked.

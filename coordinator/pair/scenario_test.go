@@ -99,7 +99,7 @@ func (s *story) setHosts(count int) {
 	}
 	for _, name := range s.names {
 		n := &storyHost{name: name, hold: map[string]bool{}, fail: map[string]string{}}
-		n.cfg = Config{VM: "g", Self: name, First: name == "a", AutoProtect: true, Strict: true, Guest: "x"}
+		n.cfg = Config{VM: "g", Self: name, First: name == "a", AutoProtect: true, Strict: true, Fingerprint: "x"}
 		for _, o := range s.names {
 			if o != name {
 				n.cfg.Peers = append(n.cfg.Peers, o)

@@ -98,7 +98,7 @@ func (m *Machine) toSyncing(host, reason string) {
 // the request or its answer may have been lost.
 func (st *syncingState) requestSecondary() {
 	m := st.m
-	m.peers.send(m.partner, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Guest: m.cfg.Guest, Identity: m.cfg.Identity.Report()})
+	m.peers.send(m.partner, Prepare{Session: m.session, Generation: m.owner.Record.Generation, Fingerprint: m.cfg.Fingerprint, Identity: m.cfg.Identity.Report()})
 }
 
 // cdPoll is how often the primary repeats its request for a secondary while the other host fetches

@@ -188,7 +188,7 @@ func (l *Listener) warnOfStrangers(closed net.Conn) {
 	}
 }
 
-func (l *Listener) serve(conn net.Conn, admitted *netconn.Guest) {
+func (l *Listener) serve(conn net.Conn, admitted *netconn.Visitor) {
 	defer admitted.Known()
 	stop := context.AfterFunc(l.ctx, func() { conn.Close() })
 	_ = conn.SetReadDeadline(time.Now().Add(preambleTimeout))
@@ -209,7 +209,7 @@ func (l *Listener) serve(conn net.Conn, admitted *netconn.Guest) {
 	_ = conn.SetReadDeadline(time.Time{})
 	tune(conn, class)
 	stop()
-	h(netconn.WithGuest(l.ctx, admitted), conn, plain)
+	h(netconn.WithVisitor(l.ctx, admitted), conn, plain)
 }
 
 // Dial connects to a host and says what the connection is for. TLS is up to

@@ -20,9 +20,9 @@ import (
 	"colod/internal/test/need"
 )
 
-// TestSocketRefusesGuests: a program in a VM's cell gets no answer on the API's socket, nor do its
+// TestSocketRefusesVMs: a program in a VM's cell gets no answer on the API's socket, nor do its
 // children. Other programs of the same user get one.
-func TestSocketRefusesGuests(t *testing.T) {
+func TestSocketRefusesVMs(t *testing.T) {
 	need.Programs(t, "curl")
 	dir, err := os.MkdirTemp("", "colod-api-") // t.TempDir's path is too long for a socket
 	must.OK(t, err)

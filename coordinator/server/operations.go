@@ -288,15 +288,15 @@ func (s *Server) auditLog(w http.ResponseWriter, r *http.Request) {
 // stopHost stops this daemon. It answers first, because the API ends with the daemon.
 func (s *Server) stopHost(w http.ResponseWriter, r *http.Request) {
 	var req struct {
-		WithGuests bool `json:"with_guests"`
+		WithVMs bool `json:"with_guests"`
 	}
 	if err := body(r, &req); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	s.audit.Write(api.AuditEntry{What: "stop colod", Who: caller(r), Args: map[string]any{"with_guests": req.WithGuests}, Outcome: "begun"})
+	s.audit.Write(api.AuditEntry{What: "stop colod", Who: caller(r), Args: map[string]any{"with_guests": req.WithVMs}, Outcome: "begun"})
 	reply(w, http.StatusAccepted, struct{}{})
-	s.daemon.Stop(req.WithGuests)
+	s.daemon.Stop(req.WithVMs)
 }
 
 // handOver prepares this host for its shutdown: its primaries move to other hosts, or their VMs are

@@ -343,7 +343,7 @@ func (n *host) launch(a pair.LaunchQEMU) {
 			w.incarnation++
 			if w.incarnation > 1 {
 				w.stats.Lost++
-				w.guestLost()
+				w.vmLost()
 			}
 			v.formatDisk()
 			v.boot()
@@ -361,19 +361,19 @@ func (v *qemu) boot() {
 	for d := 200 * ms; d < 4*sec; d *= 2 { // the VM announces its address, as real ones do
 		v.n.kernel(d, func() {
 			if v.running() {
-				v.n.fromGuest(w.mem.copy(hello))
+				v.n.fromVM(w.mem.copy(hello))
 			}
 		})
 	}
 }
 
-var hello = frame.GratuitousARP([]byte("\x52\x54\x00\x00\x00\x0a"), [4]byte{192, 0, 2, guestHost})
+var hello = frame.GratuitousARP([]byte("\x52\x54\x00\x00\x00\x0a"), [4]byte{192, 0, 2, vmHost})
 
 // reset reboots the VM within the same QEMU. Its connections are gone once the other copy follows.
 func (v *qemu) reset() {
 	w := v.n.w
 	w.incarnation++
-	w.guestLost()
+	w.vmLost()
 	v.boot()
 	n := v.n
 	n.tapq = n.tapq[:0]
@@ -726,9 +726,9 @@ func (n *host) powerOff() {
 	n.colod(n.w.between(us, ms), func() { n.step(pair.QEMUDied{QEMU: id, Reason: "exit 0"}) })
 }
 
-// guestLost lets clients give up their connections, because the VM state that they knew is gone,
+// vmLost lets clients give up their connections, because the VM state that they knew is gone,
 // and no host has a copy.
-func (w *world) guestLost() {
+func (w *world) vmLost() {
 	for _, f := range w.flows {
 		f.lost = true
 	}

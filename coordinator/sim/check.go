@@ -14,7 +14,7 @@ import (
 // Several checks are off while w.forced or w.past.doubtful is set, because an operator has then
 // overridden the ownership record, or restored a backup.
 //
-// An address's last byte tells who has it: guestHost for the VM, and clientHost+i for client i. A
+// An address's last byte tells who has it: vmHost for the VM, and clientHost+i for client i. A
 // flow is one TCP connection. f.iss, f.hist and f.fin are the beginning, the bytes and the end of
 // what the VM has released on it, while f.t is the client's own TCP state. An incarnation is one
 // boot of the VM. The input log is where the secondary's host keeps the clients' input.
@@ -33,11 +33,11 @@ func (w *world) released(n *host, b []byte, byKernel bool) {
 	}
 	// n.speaking is set while a host that has won the ownership record releases its held output.
 	alone := byKernel || !n.armed() || n.speaking
-	if alone && p.Src[15] == guestHost && p.Kind != frame.KindARP {
+	if alone && p.Src[15] == vmHost && p.Kind != frame.KindARP {
 		w.alone = n
 		w.checkAuthority(n)
 	}
-	if p.Src[15] == guestHost && w.tellsNew(b, &p) {
+	if p.Src[15] == vmHost && w.tellsNew(b, &p) {
 		// Clients now rely on the VM's disk writes so far: see image.go.
 		w.saved(n, alone)
 	}
@@ -272,7 +272,7 @@ func (w *world) ackAtOnce(n *host, b []byte) {
 	if p.Kind != frame.KindTCP || p.Flags&(frame.SYN|frame.RST) != 0 || f == nil || !f.issSet {
 		return
 	}
-	q := packet{fromGuest: true, client: f.c.i, port: f.port, proto: frame.ProtoTCP, seq: f.iss + 1 + f.t.rcv, ack: uint32(p.Ack),
+	q := packet{fromVM: true, client: f.c.i, port: f.port, proto: frame.ProtoTCP, seq: f.iss + 1 + f.t.rcv, ack: uint32(p.Ack),
 		flags: frame.ACK, win: 60000, partial: w.plan.partial}
 	a := w.mem.get(q.size())
 	q.build(a)

@@ -98,7 +98,7 @@ func (o *outlet) Send(msgs []afpacket.Msg) (int, error) {
 		b := o.n.w.mem.get(len(m.A) + len(m.B))
 		copy(b[copy(b, m.A):], m.B)
 		if o.tap {
-			o.n.toGuest(b)
+			o.n.toVM(b)
 		} else {
 			o.n.w.released(o.n, b, false)
 		}
@@ -118,9 +118,9 @@ func (seam) First() int64 { return 0 }
 func (seam) Last() int64  { return 0 }
 func (seam) Close() error { return nil }
 
-// fromGuest takes a frame that the VM sends on this host. The packet socket sees it, and then the
+// fromVM takes a frame that the VM sends on this host. The packet socket sees it, and then the
 // kernel passes it on or drops it.
-func (n *host) fromGuest(b []byte) {
+func (n *host) fromVM(b []byte) {
 	w := n.w
 	n.wallLast = max(n.wall(), 1)
 	if w.opt.Verbose {
@@ -154,7 +154,7 @@ func (n *host) fromLAN(b []byte) {
 	// In these modes the kernel passes the clients' frames to the VM. In the others only the data
 	// path does.
 	if n.mode == netfilter.Pass || n.mode == netfilter.Steal {
-		n.toGuest(copyFrame(n, b))
+		n.toVM(copyFrame(n, b))
 	}
 }
 
@@ -162,8 +162,8 @@ func (n *host) fromLAN(b []byte) {
 // frame.
 func copyFrame(n *host, b []byte) []byte { return n.w.mem.copy(b) }
 
-// toGuest puts a frame into the tap.
-func (n *host) toGuest(b []byte) {
+// toVM puts a frame into the tap.
+func (n *host) toVM(b []byte) {
 	w := n.w
 	if n.dev != nil && n.up && n.dev.tap != nil && !n.dev.tap.inputOnly {
 		n.dev.tap.q = append(n.dev.tap.q, capture{w.mem.copy(b), n.wall(), true})

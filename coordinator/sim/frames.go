@@ -11,7 +11,7 @@ import (
 
 // Addresses of the simulated network: the VM is 192.0.2.10, client i is 192.0.2.(100+i).
 const (
-	guestHost  = 10  // last byte of the VM's address
+	vmHost     = 10  // last byte of the VM's address
 	clientHost = 100 // last byte of the address of client 0
 	tcpPort    = 80
 	udpPort    = 53
@@ -22,18 +22,18 @@ const (
 
 // packet has the fields of one frame. build makes the bytes from it.
 type packet struct {
-	fromGuest bool
-	client    int
-	port      uint16 // of the client; the identifier of an ICMP echo
-	proto     uint8
-	seq, ack  uint32
-	flags     uint8
-	win       uint16
-	ts        bool // it has TCP's timestamp option, with the next two values
-	tsVal     uint32
-	tsEcr     uint32
-	payload   []byte
-	partial   bool // checksum left to the device
+	fromVM   bool
+	client   int
+	port     uint16 // of the client; the identifier of an ICMP echo
+	proto    uint8
+	seq, ack uint32
+	flags    uint8
+	win      uint16
+	ts       bool // it has TCP's timestamp option, with the next two values
+	tsVal    uint32
+	tsEcr    uint32
+	payload  []byte
+	partial  bool // checksum left to the device
 }
 
 // size is the length of p as a frame.
@@ -58,10 +58,10 @@ func (p *packet) size() int {
 func (p *packet) build(b []byte) {
 	clear(b[:min(len(b), headLen+20)])
 	eth, ip := b[frame.VnetLen:], b[frame.VnetLen+14:]
-	src, dst := byte(clientHost+p.client), byte(guestHost)
+	src, dst := byte(clientHost+p.client), byte(vmHost)
 	copy(eth, "\x52\x54\x00\x00\x00\x0a\x52\x54\x00\x00\x00\x00")
 	eth[11] = src
-	if p.fromGuest {
+	if p.fromVM {
 		src, dst = dst, src
 		eth[5], eth[11] = eth[11], eth[5]
 	}
@@ -96,7 +96,7 @@ func (p *packet) build(b []byte) {
 		binary.BigEndian.PutUint16(l4[4:], uint16(len(l4)))
 	default: // ICMP echo
 		l4[0] = 8
-		if p.fromGuest {
+		if p.fromVM {
 			l4[0] = 0
 		}
 		binary.BigEndian.PutUint16(l4[4:], p.port)
@@ -104,7 +104,7 @@ func (p *packet) build(b []byte) {
 		binary.BigEndian.PutUint16(l4[2:], ^fold(sum(l4)))
 		return
 	}
-	if p.fromGuest {
+	if p.fromVM {
 		sport, dport = dport, sport
 	}
 	binary.BigEndian.PutUint16(l4, sport)
@@ -130,11 +130,11 @@ func arp(w *world, client int, reply bool) []byte {
 	b := w.mem.get(frame.VnetLen + 60)
 	clear(b)
 	e := b[frame.VnetLen:]
-	guest, host := [6]byte{0x52, 0x54, 0, 0, 0, guestHost}, [6]byte{0x52, 0x54, 0, 0, 0, byte(clientHost + client)}
-	from, to, fromIP, toIP := host, [6]byte{}, byte(clientHost+client), byte(guestHost)
+	vm, host := [6]byte{0x52, 0x54, 0, 0, 0, vmHost}, [6]byte{0x52, 0x54, 0, 0, 0, byte(clientHost + client)}
+	from, to, fromIP, toIP := host, [6]byte{}, byte(clientHost+client), byte(vmHost)
 	copy(e, "\xff\xff\xff\xff\xff\xff")
 	if reply {
-		from, to, fromIP, toIP = guest, host, toIP, fromIP
+		from, to, fromIP, toIP = vm, host, toIP, fromIP
 		copy(e, to[:])
 	}
 	copy(e[6:], from[:])

@@ -96,7 +96,7 @@ func (v *qemu) guestRead() {
 	}
 	client := int(p.Src[15]) - clientHost
 	if p.Kind == frame.KindARP {
-		n.fromGuest(arp(n.w, int(ether(buf, 31))-clientHost, true))
+		n.fromVM(arp(n.w, int(ether(buf, 31))-clientHost, true))
 		return
 	}
 	if client < 0 || client >= maxClients {
@@ -126,7 +126,7 @@ func (v *qemu) answerDatagram(proto uint8, client int, port uint16, q []byte, co
 	} else if w.plan.volatile && w.rnd(8) == 0 {
 		pay[len(q)] ^= byte(w.rnd(256)) // the two copies differ here
 	}
-	v.say(&packet{fromGuest: true, client: client, port: port, proto: proto, payload: pay})
+	v.say(&packet{fromVM: true, client: client, port: port, proto: proto, payload: pay})
 }
 
 // ether is a byte of the Ethernet frame in buf.
@@ -166,7 +166,7 @@ func (v *qemu) segment(client int, buf []byte, p *frame.Parsed) {
 		return
 	case c == nil:
 		if p.Flags&frame.ACK != 0 {
-			v.say(&packet{fromGuest: true, client: client, port: p.SrcPort, proto: frame.ProtoTCP, seq: uint32(p.Ack), flags: frame.RST})
+			v.say(&packet{fromVM: true, client: client, port: p.SrcPort, proto: frame.ProtoTCP, seq: uint32(p.Ack), flags: frame.RST})
 		}
 		return
 	}
@@ -313,7 +313,7 @@ func (v *qemu) output(c *conn) {
 		if !ok {
 			return
 		}
-		p := packet{fromGuest: true, client: int(c.peer), port: c.port, seq: c.t.iss + 1 + seq}
+		p := packet{fromVM: true, client: int(c.peer), port: c.port, seq: c.t.iss + 1 + seq}
 		if n > 0 {
 			p.payload = w.mem.get(int(n))
 			if !c.content(p.payload, seq) {
@@ -331,7 +331,7 @@ func (v *qemu) output(c *conn) {
 }
 
 func (v *qemu) ack(c *conn) {
-	p := packet{fromGuest: true, client: int(c.peer), port: c.port, seq: c.t.iss + 1 + c.t.nxt}
+	p := packet{fromVM: true, client: int(c.peer), port: c.port, seq: c.t.iss + 1 + c.t.nxt}
 	c.t.header(&p, v.clock())
 	c.t.told()
 	v.say(&p)
@@ -339,7 +339,7 @@ func (v *qemu) ack(c *conn) {
 
 func (v *qemu) synAck(c *conn) {
 	t := &c.t
-	p := packet{fromGuest: true, client: int(c.peer), port: c.port, seq: t.iss, flags: frame.SYN}
+	p := packet{fromVM: true, client: int(c.peer), port: c.port, seq: t.iss, flags: frame.SYN}
 	t.header(&p, v.clock())
 	p.ack = t.irs + 1
 	t.rtoAt = v.n.w.now + t.rto
@@ -426,5 +426,5 @@ func (v *qemu) say(p *packet) {
 	p.partial = w.plan.partial
 	b := w.mem.get(p.size())
 	p.build(b)
-	v.n.fromGuest(b)
+	v.n.fromVM(b)
 }

@@ -315,9 +315,9 @@ func TestPlannedEnd(t *testing.T) {
 	})
 }
 
-// TestHostEndKeepsTheGuest: a protected VM survives the end of either host if that is announced,
+// TestHostEndKeepsTheVM: a protected VM survives the end of either host if that is announced,
 // whatever else happens at the time. Given time, colod leaves nothing of the VM on that host.
-func TestHostEndKeepsTheGuest(t *testing.T) {
+func TestHostEndKeepsTheVM(t *testing.T) {
 	eachKind(t, []string{"none", "arbiter away", "no time", "pause", "maintenance", "not protected", "net link"}, func(w *world, kind string) {
 		w.protect()
 		n, o := w.either()
@@ -408,7 +408,7 @@ func TestTwoWitnesses(t *testing.T) {
 		if !w.run(60*sec, func() bool { return a.m.State() == pair.Unprotected }) {
 			w.fail("progress", "the guest is not started")
 		}
-		guest := a.qemu
+		vm := a.qemu
 		b.start()
 		w.run(w.now+w.between(0, 10*sec), nil)
 		switch kind {
@@ -436,7 +436,7 @@ func TestTwoWitnesses(t *testing.T) {
 			w.chooseRunning()
 		}
 		w.protected("one arbiter", 120*sec)
-		if kind != "kill vm" && a.qemu != guest {
+		if kind != "kill vm" && a.qemu != vm {
 			w.fail("guest lost", "the guest was lost")
 		}
 	})

@@ -322,7 +322,7 @@ func (n *host) mend() {
 	if v := n.qemu; v != nil && v.torn {
 		v.torn = false
 		n.w.stats.Torn++
-		n.w.guestLost()
+		n.w.vmLost()
 	}
 }
 

@@ -197,7 +197,7 @@ func (w *world) peace() {
 	// checks apply again.
 	if w.forced || w.past.doubtful {
 		w.forced, w.past.doubtful = false, false
-		w.guestLost()
+		w.vmLost()
 	}
 	// Every client gets an answer.
 	want := make([]int, len(w.clients))

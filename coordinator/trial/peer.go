@@ -58,7 +58,7 @@ const (
 
 type question struct {
 	Do     string `json:"do"`
-	Guest  *guest `json:"guest"`
+	VM     *vm    `json:"guest"`
 	Kernel int64  `json:"kernel,omitempty"` // bytes
 	Initrd int64  `json:"initrd,omitempty"`
 	Sight  bool   `json:"sight,omitempty"`
@@ -124,8 +124,8 @@ func (n *Trials) ask(ctx context.Context, with string, ask question, files ...io
 }
 
 // offer sends the trial's VM, with its kernel and initrd, to the other host.
-func (n *Trials) offer(ctx context.Context, g *guest) error {
-	ask := question{Do: doBegin, Guest: g}
+func (n *Trials) offer(ctx context.Context, g *vm) error {
+	ask := question{Do: doBegin, VM: g}
 	var files []io.Reader
 	for _, part := range []struct {
 		name string
@@ -173,15 +173,15 @@ func (n *Trials) answer(ctx context.Context, from string, r *bufio.Reader) (*api
 		return nil, fmt.Errorf("read the question about a trial: %w", err)
 	}
 	var ask question
-	if err := json.Unmarshal(line, &ask); err != nil || ask.Guest == nil {
+	if err := json.Unmarshal(line, &ask); err != nil || ask.VM == nil {
 		return nil, errors.New("the request about a trial cannot be read; run the same release of colod on both hosts")
 	}
-	g := ask.Guest
+	g := ask.VM
 	if ask.Do == doBegin {
 		g.With = from
 		return &api.TrialNode{}, n.join(g, ask.Kernel, ask.Initrd, r)
 	}
-	own := n.guest.Load()
+	own := n.vm.Load()
 	if own == nil || own.Name != g.Name || own.With != from {
 		if ask.Do == doEnd {
 			return &api.TrialNode{}, nil
@@ -212,14 +212,14 @@ func (n *Trials) answer(ctx context.Context, from string, r *bufio.Reader) (*api
 }
 
 // join takes part in the trial that another host begins.
-func (n *Trials) join(g *guest, kernel, initrd int64, files io.Reader) error {
+func (n *Trials) join(g *vm, kernel, initrd int64, files io.Reader) error {
 	if !Is(g.Name) {
 		return fmt.Errorf("%q is not the name of a trial", g.Name)
 	}
 	if !n.changing.TryLock() {
 		return fmt.Errorf("host %s: %w", n.Config.Node, errRuns)
 	}
-	if n.guest.Load() != nil {
+	if n.vm.Load() != nil {
 		n.changing.Unlock()
 		return fmt.Errorf("host %s: %w", n.Config.Node, errRuns)
 	}
@@ -238,14 +238,14 @@ func (n *Trials) join(g *guest, kernel, initrd int64, files io.Reader) error {
 // Look returns the state of the trial's VM on both hosts, after running the requested step, if any.
 // It also renews the trial's lease.
 func (n *Trials) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error) {
-	g := n.guest.Load()
+	g := n.vm.Load()
 	if g == nil {
 		return nil, errNone
 	}
 	n.renew()
 	t := &api.Trial{Full: g.Full, Pair: g.Name, MAC: g.MAC, IPv4: g.IPv4, IPv6: g.IPv6, Target: g.target(n.bridge(g)).String()}
 	host, _ := findLinkLocal(n.bridge(g))
-	ask := question{Do: doLook, Guest: &guest{Name: g.Name}, Sight: req.Sight, Host: host.WithZone("").String(), Client: req.Client}
+	ask := question{Do: doLook, VM: &vm{Name: g.Name}, Sight: req.Sight, Host: host.WithZone("").String(), Client: req.Client}
 	if req.On == g.With {
 		ask.Step = req.Step
 	} else if err := n.runStep(ctx, g, req.Step); err != nil {
@@ -264,7 +264,7 @@ func (n *Trials) Look(ctx context.Context, req api.TrialLook) (*api.Trial, error
 
 // target returns the VM's address for clients on a host with that bridge. That is the IPv4 address
 // if the operator has given one (Routed), and otherwise the IPv6 address on the bridge's link.
-func (g *guest) target(bridge string) netip.Addr {
+func (g *vm) target(bridge string) netip.Addr {
 	if g.Routed {
 		return parseAddr(g.IPv4)
 	}
@@ -279,7 +279,7 @@ func parseAddr(s string) netip.Addr {
 
 // lookHere returns the state of the trial's VM on this host. With sight it also runs the slower
 // checks of the network. host is the address of the other host's bridge.
-func (n *Trials) lookHere(ctx context.Context, g *guest, sight bool, host string) *api.TrialNode {
+func (n *Trials) lookHere(ctx context.Context, g *vm, sight bool, host string) *api.TrialNode {
 	t, bridge := n.Here(g.Name, g.With), n.bridge(g)
 	t.Bridge, t.TimeoutMS = bridge, n.Config.Heartbeat.Timeout.D().Milliseconds()
 	if dev, err := net.InterfaceByName(bridge); err == nil {
@@ -342,7 +342,7 @@ func (n *Trials) tryRecord(ctx context.Context, vm string) (ms float64, problem,
 }
 
 // sight checks whether this host reaches the VM, by TCP and ARP, and the other host's bridge.
-func (n *Trials) sight(ctx context.Context, g *guest, bridge string, host netip.Addr) *api.TrialSight {
+func (n *Trials) sight(ctx context.Context, g *vm, bridge string, host netip.Addr) *api.TrialSight {
 	ctx, cancel := context.WithTimeout(ctx, sightLimit)
 	defer cancel()
 	s := &api.TrialSight{TCPMS: -1, ARPMS: -1, DirectMS: -1}
@@ -380,14 +380,14 @@ func (n *Trials) sight(ctx context.Context, g *guest, bridge string, host netip.
 
 // Kill kills the primary, wherever it runs, as a failure would.
 func (n *Trials) Kill(ctx context.Context) error {
-	g := n.guest.Load()
+	g := n.vm.Load()
 	if g == nil {
 		return errNone
 	}
 	if _, primary := n.QEMU(g.Name); primary {
 		return n.killHere(ctx, g.Name)
 	}
-	_, err := n.ask(ctx, g.With, question{Do: doKill, Guest: &guest{Name: g.Name}})
+	_, err := n.ask(ctx, g.With, question{Do: doKill, VM: &vm{Name: g.Name}})
 	return err
 }
 

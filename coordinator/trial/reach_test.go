@@ -19,9 +19,9 @@ func TestMain(m *testing.M) { netnstest.Main(m) }
 // TestReach: two hosts whose bridges are on one network, and a VM on one of them, with link-local
 // addresses alone.
 func TestReach(t *testing.T) {
-	a, b, guest := netnstest.New(t, "a"), netnstest.New(t, "b"), netnstest.New(t, "guest")
+	a, b, vm := netnstest.New(t, "a"), netnstest.New(t, "b"), netnstest.New(t, "guest")
 	netnstest.Veth(a, "lan0", b, "lan0")
-	netnstest.Veth(guest, "eth0", b, "vm0")
+	netnstest.Veth(vm, "eth0", b, "vm0")
 	a.Bridge("br0", "lan0")
 	b.Bridge("br0", "lan0", "vm0")
 	within := func(limit time.Duration) context.Context {
@@ -37,8 +37,8 @@ func TestReach(t *testing.T) {
 	})
 	a.Addr("br0", "fe80::a/64")
 	b.Addr("br0", "fe80::b/64")
-	guest.Addr("eth0", "fe80::c/64", "169.254.7.7/16")
-	l := guest.Listen("[fe80::c%eth0]:7")
+	vm.Addr("eth0", "fe80::c/64", "169.254.7.7/16")
+	l := vm.Listen("[fe80::c%eth0]:7")
 	defer l.Close()
 	go func() {
 		for {
@@ -70,7 +70,7 @@ func TestReach(t *testing.T) {
 	}
 	// A switch that keeps the VM's address at another port sends only broadcasts to the VM.
 	var mac net.HardwareAddr
-	guest.Must(func() error {
+	vm.Must(func() error {
 		dev, err := net.InterfaceByName("eth0")
 		mac = dev.HardwareAddr
 		return err

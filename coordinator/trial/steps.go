@@ -21,7 +21,7 @@ const LongestSilence = 2 * time.Second
 // sends one to the VM's pair machine on this host.
 
 // runStep carries out a step of a full trial on the host of its primary.
-func (n *Trials) runStep(ctx context.Context, g *guest, step string) error {
+func (n *Trials) runStep(ctx context.Context, g *vm, step string) error {
 	switch step {
 	case "":
 		return nil
@@ -46,7 +46,7 @@ func (n *Trials) IsSilent() bool { return n != nil && n.silent.Load() }
 // message about it is sent to the other host. The heartbeats must continue for the other VMs, so
 // fallSilent waits for their timeout itself, and then asks the other host to treat this one as
 // lost.
-func (n *Trials) fallSilent(ctx context.Context, g *guest) error {
+func (n *Trials) fallSilent(ctx context.Context, g *vm) error {
 	running, primary := n.QEMU(g.Name)
 	if running == nil || !primary {
 		return fmt.Errorf("host %s does not run the trial's primary", n.Config.Node)
@@ -59,10 +59,10 @@ func (n *Trials) fallSilent(ctx context.Context, g *guest) error {
 	n.silent.Store(true)
 	time.Sleep(min(n.Config.Heartbeat.Timeout.D(), LongestSilence))
 	_ = qemu.Kill() // otherwise this host would compete for the ownership record
-	_, err := n.ask(ctx, g.With, question{Do: doLose, Guest: &guest{Name: g.Name}})
+	_, err := n.ask(ctx, g.With, question{Do: doLose, VM: &vm{Name: g.Name}})
 	n.silent.Store(false)
 	if err == nil {
-		_, err = n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Name: g.Name}})
+		_, err = n.ask(ctx, g.With, question{Do: doMeet, VM: &vm{Name: g.Name}})
 	}
 	n.Meet(g.Name, g.With)
 	return err

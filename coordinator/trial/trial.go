@@ -65,9 +65,9 @@ const (
 // part in it.
 func Is(vm string) bool { return strings.HasPrefix(vm, prefix) }
 
-// guest describes the VM of a trial. Both hosts store it in a file before they create anything for
+// vm describes the VM of a trial. Both hosts store it in a file before they create anything for
 // the VM, and keep the file until everything is removed.
-type guest struct {
+type vm struct {
 	Name string `json:"pair"`
 	With string `json:"with"` // the other host
 	// Config is in the format of config.EncodePair. Each host chooses devices, files and QEMU
@@ -126,10 +126,10 @@ type Options struct {
 // Trials is this host's part in trials. It takes part in one trial at a time.
 type Trials struct {
 	Options
-	changing sync.Mutex            // held while the VM is created or removed
-	guest    atomic.Pointer[guest] // nil: none
-	until    atomic.Int64          // when the lease ends, in ns since 1970
-	silent   atomic.Bool           // see fallSilent
+	changing sync.Mutex         // held while the VM is created or removed
+	vm       atomic.Pointer[vm] // nil: none
+	until    atomic.Int64       // when the lease ends, in ns since 1970
+	silent   atomic.Bool        // see fallSilent
 	client   atomic.Pointer[echoClient]
 }
 
@@ -192,13 +192,13 @@ func (n *Trials) Begin(ctx context.Context, req api.TrialRequest, files io.Reade
 		if err := n.open(g); err != nil { // last, because this host starts the VM
 			return err
 		}
-		_, err := n.ask(ctx, g.With, question{Do: doMeet, Guest: &guest{Name: g.Name}})
+		_, err := n.ask(ctx, g.With, question{Do: doMeet, VM: &vm{Name: g.Name}})
 		return err
 	}
 	if !n.changing.TryLock() {
 		return nil, errRuns
 	}
-	if n.guest.Load() != nil {
+	if n.vm.Load() != nil {
 		n.changing.Unlock()
 		return nil, errRuns
 	}
@@ -213,7 +213,7 @@ func (n *Trials) Begin(ctx context.Context, req api.TrialRequest, files io.Reade
 
 // describe makes the description of a VM for this host and another one. Its machine and the
 // settings of its protection are those of this host's first VM.
-func (n *Trials) describe(ctx context.Context, req api.TrialRequest) (*guest, error) {
+func (n *Trials) describe(ctx context.Context, req api.TrialRequest) (*vm, error) {
 	var other config.PairNode
 	var err error
 	_ = bounded.PollFor(ctx, n.Wait, 200*time.Millisecond, func() (bool, error) {
@@ -226,7 +226,7 @@ func (n *Trials) describe(ctx context.Context, req api.TrialRequest) (*guest, er
 	with := other.Name
 	var id [3]byte
 	rand.Read(id[:]) // never fails (Go 1.24)
-	g := &guest{
+	g := &vm{
 		Name: prefix + hex.EncodeToString(id[:]), With: with, Bridge: req.Bridge,
 		MAC: fmt.Sprintf("52:54:00:%02x:%02x:%02x", id[0], id[1], id[2]),
 		// The range of RFC 3927, without its first and last 256 addresses.
@@ -284,7 +284,7 @@ func (n *Trials) chooseDisplay(ctx context.Context) string {
 // decodeConfig returns the configuration with which this host runs the trial's VM. The description may come
 // from another host, so it decides neither which program runs here nor which files that program
 // reads.
-func (n *Trials) decodeConfig(g *guest) (*config.Pair, error) {
+func (n *Trials) decodeConfig(g *vm) (*config.Pair, error) {
 	p, err := config.DecodePair("VM of the trial", g.Config, n.bridge(g), tapName)
 	if err != nil {
 		return nil, err
@@ -331,7 +331,7 @@ func (n *Trials) findModel() *config.Pair {
 	return &vms[0]
 }
 
-func (n *Trials) bridge(g *guest) string {
+func (n *Trials) bridge(g *vm) string {
 	switch own := n.findModel(); {
 	case g.Bridge != "":
 		return g.Bridge
@@ -345,11 +345,11 @@ func (n *Trials) bridge(g *guest) string {
 
 // storeFiles stores the VM's description, kernel and initrd on this host. The caller holds
 // n.changing.
-func (n *Trials) storeFiles(g *guest, kernel, initrd int64, files io.Reader) error {
+func (n *Trials) storeFiles(g *vm, kernel, initrd int64, files io.Reader) error {
 	if _, err := findLinkLocal(n.bridge(g)); !g.Routed && errors.Is(err, errNoIPv6) {
 		return fmt.Errorf("host %s: %w; give the VM a free IPv4 address of the hosts' network instead, such as --address 192.0.2.50/24", n.Config.Node, err)
 	}
-	n.guest.Store(g)
+	n.vm.Store(g)
 	n.renew()
 	own := *g
 	own.Boot, _ = procstat.Boot()
@@ -395,7 +395,7 @@ func writeFile(path string, from io.Reader, size int64) error {
 }
 
 // open starts the driver of the trial's VM. The caller holds n.changing.
-func (n *Trials) open(g *guest) error {
+func (n *Trials) open(g *vm) error {
 	p, err := n.decodeConfig(g)
 	if err != nil {
 		return err
@@ -409,11 +409,11 @@ func (n *Trials) open(g *guest) error {
 
 // End removes the trial's VM from both hosts. It is no error if there is no trial.
 func (n *Trials) End(ctx context.Context) error {
-	g := n.guest.Load()
+	g := n.vm.Load()
 	if g == nil {
 		return nil
 	}
-	_, err := n.ask(ctx, g.With, question{Do: doEnd, Guest: &guest{Name: g.Name}})
+	_, err := n.ask(ctx, g.With, question{Do: doEnd, VM: &vm{Name: g.Name}})
 	if err != nil {
 		err = fmt.Errorf("host %s removes its part of the trial automatically, within two minutes of its next start at the latest: %w", g.With, err)
 	}
@@ -424,7 +424,7 @@ func (n *Trials) End(ctx context.Context) error {
 func (n *Trials) Expire(now time.Time) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	g := n.guest.Load()
+	g := n.vm.Load()
 	if g == nil || !n.over(now) {
 		return nil
 	}
@@ -437,7 +437,7 @@ func (n *Trials) Expire(now time.Time) error {
 func (n *Trials) drop(vm string, last bool) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	if g := n.guest.Load(); g == nil || g.Name != vm {
+	if g := n.vm.Load(); g == nil || g.Name != vm {
 		return nil
 	}
 	return n.remove(vm, last)
@@ -467,7 +467,7 @@ func (n *Trials) remove(vm string, last bool) error {
 	if err := os.RemoveAll(n.file("")); err != nil {
 		return err
 	}
-	n.guest.Store(nil)
+	n.vm.Store(nil)
 	n.Log.Info().Str("pair", vm).Msg("the trial is over: its VM and its files are removed")
 	return nil
 }
@@ -487,7 +487,7 @@ func (n *Trials) forget(vm string) error {
 // trial may restart colod. If the host has rebooted since, the lease counts as ended, and the
 // remains of the trial are removed.
 func (n *Trials) Resume() {
-	g := &guest{}
+	g := &vm{}
 	err := statefile.Read(n.file("guest"), kind, g)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = os.RemoveAll(n.file(""))
@@ -496,7 +496,7 @@ func (n *Trials) Resume() {
 		}
 	}
 	if err == nil {
-		n.guest.Store(g)
+		n.vm.Store(g)
 		if boot, _ := procstat.Boot(); boot != g.Boot {
 			return // the lease has ended
 		}

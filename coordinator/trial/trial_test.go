@@ -58,7 +58,7 @@ func TestOtherHost(t *testing.T) {
 	}
 	g.Name = "g"
 	ask := func(do string) error {
-		line, err := json.Marshal(question{Do: do, Guest: g})
+		line, err := json.Marshal(question{Do: do, VM: g})
 		must.OK(t, err)
 		_, err = n.answer(t.Context(), "a", bufio.NewReader(bytes.NewReader(append(line, '\n'))))
 		return err

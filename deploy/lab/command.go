@@ -42,19 +42,19 @@ from Debian into a cache and not installed. Everything is removed by 'colod lab 
 	}
 	root.PersistentFlags().StringVar(&name, "name", DefaultName, "name of the lab; labs of different names do not touch each other")
 	root.AddCommand(upCommand(&name, inspect), downCommand(&name), execCommand(&name), faultCommand(&name), statusCommand(&name),
-		listCommand(), demoCommand(&name), tortureCommand(&name), client.Command(), guestCommand(), keepCommand(), routerCommand())
+		listCommand(), demoCommand(&name), tortureCommand(&name), client.Command(), vmCommand(), keepCommand(), routerCommand())
 	return root
 }
 
-func guestCommand() *cobra.Command {
+func vmCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "guest", Short: "Run inside the lab's virtual machine", Hidden: true, Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return guest.Main() },
 	}
 }
 
-// guestInfo is what a client has to know of the VM.
-type guestInfo struct {
+// vmInfo is what a client has to know of the VM.
+type vmInfo struct {
 	IPv4     string          `json:"ipv4"`
 	IPv6     string          `json:"ipv6"`
 	Services []guest.Service `json:"services"`
@@ -65,28 +65,28 @@ type guestInfo struct {
 
 // info is the answer of "lab up --json".
 type info struct {
-	Name    string    `json:"name"`
-	Guest   guestInfo `json:"guest"`
-	MoreVMs []Guest   `json:"more_vms,omitempty"`
-	Hosts   []string  `json:"nodes"`
-	Primary string    `json:"speaker"`
-	State   string    `json:"state"`
-	Mode    string    `json:"mode,omitempty"`
-	Accel   string    `json:"accel"`
-	Shim    string    `json:"shim,omitempty"`
-	Dir     string    `json:"dir"`
+	Name    string   `json:"name"`
+	VM      vmInfo   `json:"guest"`
+	MoreVMs []VM     `json:"more_vms,omitempty"`
+	Hosts   []string `json:"nodes"`
+	Primary string   `json:"speaker"`
+	State   string   `json:"state"`
+	Mode    string   `json:"mode,omitempty"`
+	Accel   string   `json:"accel"`
+	Shim    string   `json:"shim,omitempty"`
+	Dir     string   `json:"dir"`
 }
 
 func (l *Lab) info(ctx context.Context) (info, error) {
-	g := guestInfo{IPv4: l.GuestIPv4(), Services: []guest.Service{}}
+	g := vmInfo{IPv4: l.IPv4OfVM(), Services: []guest.Service{}}
 	if l.state.Own == nil {
-		g = guestInfo{
-			IPv4: image.GuestIPv4, IPv6: image.GuestIPv6, Services: guest.Services,
+		g = vmInfo{
+			IPv4: image.IPv4, IPv6: image.IPv6, Services: guest.Services,
 			SSHKey: l.state.SSHKey, Known: l.state.Known, CACert: l.state.CACert,
 		}
 	}
 	i := info{
-		Name: l.Name, Guest: g, MoreVMs: ListGuests(l)[1:],
+		Name: l.Name, VM: g, MoreVMs: ListVMs(l)[1:],
 		Hosts: l.Hosts(), Primary: HostA, State: "unprotected", Accel: l.state.Accel, Shim: l.state.Shim, Dir: l.dir,
 	}
 	if l.state.Native {
@@ -156,11 +156,11 @@ goes to a layer that ends with the lab. The VM gets its network settings by DHCP
 				return nil
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "lab %s: %s, primary %s, VM %s and %s, %.1f s\n", l.Name, i.State, i.Primary,
-				i.Guest.IPv4, i.Guest.IPv6, time.Since(start).Seconds())
+				i.VM.IPv4, i.VM.IPv6, time.Since(start).Seconds())
 			for _, g := range i.MoreVMs {
 				fmt.Fprintf(cmd.OutOrStdout(), "VM %s: %s and %s\n", g.Name, g.IPv4, g.IPv6)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "try: colod lab exec client -- curl -s http://%s/counter\n", i.Guest.IPv4)
+			fmt.Fprintf(cmd.OutOrStdout(), "try: colod lab exec client -- curl -s http://%s/counter\n", i.VM.IPv4)
 			return nil
 		},
 	}

@@ -25,7 +25,7 @@ import (
 func (l *Lab) Client(ctx context.Context, loads []client.Load) (*client.Session, error) {
 	for i := range loads {
 		if loads[i].Host == "" {
-			loads[i].Host = image.GuestIPv4
+			loads[i].Host = image.IPv4
 		}
 		switch loads[i].Kind {
 		case client.SSH:
@@ -170,7 +170,7 @@ func (d *demo) say(style, s string) {
 var demoClients = []client.Load{
 	{Kind: client.SSH, Name: "ssh session"}, // the others wait for the first one's login, which their load would starve on a slow host
 	{Kind: client.Echo, Name: "echo", Rate: 200 << 10},
-	{Kind: client.Echo, Name: "echo over IPv6", Host: image.GuestIPv6, Rate: 100 << 10},
+	{Kind: client.Echo, Name: "echo over IPv6", Host: image.IPv6, Rate: 100 << 10},
 	{Kind: client.Download, Name: "download", Size: 4 << 20, Rate: 1 << 20},
 	{Kind: client.Redis, Name: "redis", Rate: 10},
 }

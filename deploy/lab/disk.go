@@ -98,9 +98,9 @@ func (l *Lab) ResizeDisks(host string, sizes ...string) error {
 	return l.save()
 }
 
-// ResizeGuest writes another size of the VM's memory into the configuration file of one host;
+// ResizeVM writes another size of the VM's memory into the configuration file of one host;
 // its daemon reads it when it starts.
-func (l *Lab) ResizeGuest(host, memory string) error {
+func (l *Lab) ResizeVM(host, memory string) error {
 	all := l.state.Memory
 	defer func() { l.state.Memory = all }()
 	l.state.Memory = memory

@@ -199,8 +199,8 @@ func (l *Lab) signalQEMU(host string, sig syscall.Signal, did string) (string, e
 	return fmt.Sprintf("%s QEMU (process %d) of host %s", did, pid, host), nil
 }
 
-// guestTap is the tap of the VM on each host.
-const guestTap = "vm0"
+// vmTap is the tap of the VM on each host.
+const vmTap = "vm0"
 
 // setTap makes the VM's tap carry frames, or none: QEMU runs on, is copied to and takes
 // checkpoints.
@@ -209,7 +209,7 @@ func (l *Lab) setTap(ctx context.Context, host string, up bool) error {
 	if up {
 		state = "up"
 	}
-	return ip(ctx, "-n", l.ns(host), "link", "set", guestTap, state)
+	return ip(ctx, "-n", l.ns(host), "link", "set", vmTap, state)
 }
 
 func (l *Lab) signalColod(host string, sig syscall.Signal, did string) (string, error) {

@@ -20,19 +20,19 @@ import (
 // DiskFile is the file that Options.DiskFile puts on the VM's disk.
 var DiskFile = client.File{Place: guest.OnDisk, Number: 1}
 
-// DialGuest connects from the client host to a TCP port of the VM.
-func (l *Lab) DialGuest(ctx context.Context, port int) (c net.Conn, err error) {
+// DialVM connects from the client host to a TCP port of the VM.
+func (l *Lab) DialVM(ctx context.Context, port int) (c net.Conn, err error) {
 	err = l.In(Client, func() error {
 		// Without keep-alive probes, which would be traffic that no caller has asked for.
 		d := net.Dialer{KeepAlive: -1}
-		c, err = d.DialContext(ctx, "tcp", net.JoinHostPort(l.GuestIPv4(), strconv.Itoa(port)))
+		c, err = d.DialContext(ctx, "tcp", net.JoinHostPort(l.IPv4OfVM(), strconv.Itoa(port)))
 		return err
 	})
 	return c, err
 }
 
 // Files is a client of the VM's large files.
-func (l *Lab) Files() client.Files { return client.Files{Dial: l.DialGuest} }
+func (l *Lab) Files() client.Files { return client.Files{Dial: l.DialVM} }
 
 // addDiskFile writes DiskFile into the file system of host a's image, before the VM boots. That
 // is much faster than an emulated VM, and leaves the VM's memory untouched.

@@ -48,7 +48,7 @@ type Options struct {
 	Mode   string `json:"Mode"`   // mode of protection; "lockstep"
 	Native bool   `json:"Native"` // one unprotected VM instead of a protected one
 	Bare   bool   `json:"Bare"`   // the hosts only, without VM and daemons
-	VMs    int    `json:"VMs"`    // of the same kind, see ListGuests; 1
+	VMs    int    `json:"VMs"`    // of the same kind, see ListVMs; 1
 	SMP    int    `json:"SMP"`    // processors of the VM; 1
 	Memory string `json:"Memory"` // memory of the VM, as QEMU takes it; "256M"
 	Cards  int    `json:"Cards"`  // network cards of the VM; 1
@@ -392,7 +392,7 @@ func Up(ctx context.Context, opt Options) (_ *Lab, err error) {
 		if err := l.startNative(ctx); err != nil {
 			return nil, err
 		}
-		if err := l.awaitGuest(ctx); err != nil {
+		if err := l.awaitVM(ctx); err != nil {
 			return nil, err
 		}
 	} else if err := l.startVM(ctx); err != nil {
@@ -528,9 +528,9 @@ func tail(s string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// awaitGuest returns when the VM answers on its echo port, or, if it is not the lab's own, at
+// awaitVM returns when the VM answers on its echo port, or, if it is not the lab's own, at
 // all.
-func (l *Lab) awaitGuest(ctx context.Context) error {
+func (l *Lab) awaitVM(ctx context.Context) error {
 	if l.state.Own != nil {
 		return l.awaitOwn(ctx)
 	}
@@ -551,11 +551,11 @@ func (l *Lab) awaitGuest(ctx context.Context) error {
 	}
 }
 
-// AwaitGuest returns when the VM answers on its echo port.
-func (l *Lab) AwaitGuest(ctx context.Context) error { return l.awaitGuest(ctx) }
+// AwaitVM returns when the VM answers on its echo port.
+func (l *Lab) AwaitVM(ctx context.Context) error { return l.awaitVM(ctx) }
 
 func (l *Lab) echoOnce() error {
-	for _, g := range ListGuests(l) {
+	for _, g := range ListVMs(l) {
 		if err := askEcho(l, g.IPv4); err != nil {
 			return err
 		}

@@ -96,7 +96,7 @@ func (l *Lab) makeNativeCards(ctx context.Context) (args []string, err error) {
 	if o := l.state.Own; o != nil && o.Old {
 		model = "e1000e"
 	}
-	for i, c := range append([]moreCard{{Bridge: Bridge, Tap: guestTap, MAC: l.mac()}}, l.moreCards()...) {
+	for i, c := range append([]moreCard{{Bridge: Bridge, Tap: vmTap, MAC: l.mac()}}, l.moreCards()...) {
 		if err := ipBatch(ctx, l.ns(HostA), fmt.Sprintf(`
 			tuntap add %[1]s mode tap vnet_hdr
 			link set %[1]s txqueuelen 4000 master %[2]s up`, c.Tap, c.Bridge)); err != nil {

@@ -85,11 +85,11 @@ var servicePorts = []int{22, 80, 443, 8080, 445, 3306, 3389, 5432, 6379}
 
 // complete checks what the user says of the VM, and fills in what is left out.
 func (o *Own) complete() error {
-	o.MAC = cmp.Or(o.MAC, GuestMAC)
+	o.MAC = cmp.Or(o.MAC, MACOfVM)
 	if mac, err := net.ParseMAC(o.MAC); err != nil || len(mac) != 6 || mac[0]&1 != 0 {
 		return fmt.Errorf("%q is no MAC address of a network card: write it such as 52:54:00:12:34:56", o.MAC)
 	}
-	o.Address = cmp.Or(o.Address, fmt.Sprintf("%s/%d", image.GuestIPv4, image.GuestPrefix4))
+	o.Address = cmp.Or(o.Address, fmt.Sprintf("%s/%d", image.IPv4, image.Prefix4))
 	if !strings.Contains(o.Address, "/") {
 		o.Address += "/24"
 	}
@@ -110,9 +110,9 @@ func (o *Own) complete() error {
 
 // routerOf is the address that the client host has in the VM's network: the network's first
 // address, or the second if the VM has the first.
-func routerOf(guest netip.Prefix) netip.Addr {
-	first := guest.Masked().Addr().Next()
-	if first == guest.Addr() {
+func routerOf(vm netip.Prefix) netip.Addr {
+	first := vm.Masked().Addr().Next()
+	if first == vm.Addr() {
 		return first.Next()
 	}
 	return first
@@ -151,7 +151,7 @@ func (l *Lab) mac() string {
 	if l.state.Own != nil {
 		return l.state.Own.MAC
 	}
-	return GuestMAC
+	return MACOfVM
 }
 
 // pci is the place of the network card of a user's VM: there most systems call it ens3, as colod
@@ -171,12 +171,12 @@ func (l *Lab) foundFile() string { return filepath.Join(l.dir, "address.json") }
 
 // startRouter starts what gives the VM its network settings, on the client host.
 func (l *Lab) startRouter(ctx context.Context) error {
-	guest, err := netip.ParsePrefix(l.state.Own.Address)
+	vm, err := netip.ParsePrefix(l.state.Own.Address)
 	if err != nil {
 		return err
 	}
-	if own := routerOf(guest); own.String() != ClientIPv4 {
-		if err := ip(ctx, "-n", l.ns(Client), "addr", "add", fmt.Sprintf("%s/%d", own, guest.Bits()), "dev", "lan0"); err != nil {
+	if own := routerOf(vm); own.String() != ClientIPv4 {
+		if err := ip(ctx, "-n", l.ns(Client), "addr", "add", fmt.Sprintf("%s/%d", own, vm.Bits()), "dev", "lan0"); err != nil {
 			return err
 		}
 	}
@@ -199,7 +199,7 @@ func routerCommand() *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			guest, err := netip.ParsePrefix(l.state.Own.Address)
+			vm, err := netip.ParsePrefix(l.state.Own.Address)
 			if err != nil {
 				return err
 			}
@@ -208,16 +208,16 @@ func routerCommand() *cobra.Command {
 				return err
 			}
 			return runRouter(ctx, routerOptions{
-				Device: lanNet.end, Lease: dhcpLease{MAC: mac, Guest: guest, Router: routerOf(guest)}, File: l.foundFile(), Log: cmd.ErrOrStderr(),
+				Device: lanNet.end, Lease: dhcpLease{MAC: mac, VM: vm, Router: routerOf(vm)}, File: l.foundFile(), Log: cmd.ErrOrStderr(),
 			})
 		},
 	}
 }
 
-// GuestIPv4 is the VM's address, as far as it is known.
-func (l *Lab) GuestIPv4() string {
+// IPv4OfVM is the VM's address, as far as it is known.
+func (l *Lab) IPv4OfVM() string {
 	if l.state.Own == nil {
-		return image.GuestIPv4
+		return image.IPv4
 	}
 	var f foundAddress
 	if text, err := os.ReadFile(l.foundFile()); err == nil && json.Unmarshal(text, &f) == nil && f.Address.IsValid() {
@@ -236,7 +236,7 @@ func (l *Lab) awaitOwn(ctx context.Context) error {
 	var known time.Time
 	refused := 0 // how often in a row colod has said that it cannot start the VM
 	for {
-		address := l.GuestIPv4()
+		address := l.IPv4OfVM()
 		if address != "" && known.IsZero() {
 			known = time.Now()
 			l.progress(fmt.Sprintf("the VM has the address %s after %.0f s", address, time.Since(start).Seconds()))
@@ -328,8 +328,8 @@ func (l *Lab) printOwn(w io.Writer, i info, took time.Duration) {
 	if l.Name != DefaultName {
 		named = " --name " + l.Name
 	}
-	fmt.Fprintf(w, "lab %s: %s, primary %s, guest %s, %.0f s\n", l.Name, i.State, i.Primary, cmp.Or(i.Guest.IPv4, "without an address"), took.Seconds())
-	fmt.Fprintf(w, "its clients:    colod lab%s exec client -- curl -k https://%s/\n", named, cmp.Or(i.Guest.IPv4, "ADDRESS"))
+	fmt.Fprintf(w, "lab %s: %s, primary %s, guest %s, %.0f s\n", l.Name, i.State, i.Primary, cmp.Or(i.VM.IPv4, "without an address"), took.Seconds())
+	fmt.Fprintf(w, "its clients:    colod lab%s exec client -- curl -k https://%s/\n", named, cmp.Or(i.VM.IPv4, "ADDRESS"))
 	if !l.state.Native {
 		fmt.Fprintf(w, "what it costs:  colod report summary --socket %s   (after some minutes of its usual load)\n", l.Socket(i.Primary))
 	}

@@ -40,7 +40,7 @@ const (
 // dhcpLease is the network settings that a VM gets.
 type dhcpLease struct {
 	MAC    net.HardwareAddr // of the VM; nobody else is answered
-	Guest  netip.Prefix     // its address, with the length of the network
+	VM     netip.Prefix     // its address, with the length of the network
 	Router netip.Addr
 }
 
@@ -55,7 +55,7 @@ func (l *dhcpLease) Answer(msg []byte) []byte {
 	if len(asked[optType]) != 1 {
 		return nil
 	}
-	own, guest := l.Router.AsSlice(), l.Guest.Addr().AsSlice()
+	own, vm := l.Router.AsSlice(), l.VM.Addr().AsSlice()
 	if s, ok := asked[optServer]; ok && !bytes.Equal(s, own) {
 		return nil // the VM has chosen another server
 	}
@@ -71,7 +71,7 @@ func (l *dhcpLease) Answer(msg []byte) []byte {
 		if !ok {
 			want = msg[12:16] // it has the address, and renews it
 		}
-		if !bytes.Equal(want, guest) {
+		if !bytes.Equal(want, vm) {
 			kind = nak
 		}
 	default:
@@ -84,7 +84,7 @@ func (l *dhcpLease) Answer(msg []byte) []byte {
 	clear(out[16:24])         // yiaddr, siaddr
 	clear(out[44:dhcpHeader]) // names of server and file
 	if kind != nak && asked[optType][0] != inform {
-		copy(out[16:20], guest)
+		copy(out[16:20], vm)
 	}
 	add := func(code byte, value ...byte) { out = append(append(out, code, byte(len(value))), value...) }
 	add(optType, kind)
@@ -96,7 +96,7 @@ func (l *dhcpLease) Answer(msg []byte) []byte {
 		if asked[optType][0] != inform {
 			add(optLease, 255, 255, 255, 255)
 		}
-		add(optMask, binary.BigEndian.AppendUint32(nil, ^uint32(0)<<(32-l.Guest.Bits()))...)
+		add(optMask, binary.BigEndian.AppendUint32(nil, ^uint32(0)<<(32-l.VM.Bits()))...)
 		add(optRouter, own...)
 	}
 	out = append(out, optEnd)

@@ -154,7 +154,7 @@ func (r *router) listen(ctx context.Context, fd int) error {
 // probe makes the kernel ask for the VM's address: a VM that has it as its own may never send a
 // frame by itself.
 func (r *router) probe() {
-	c, err := net.Dial("udp4", net.JoinHostPort(r.Lease.Guest.Addr().String(), "9"))
+	c, err := net.Dial("udp4", net.JoinHostPort(r.Lease.VM.Addr().String(), "9"))
 	if err != nil {
 		return
 	}
@@ -182,7 +182,7 @@ func (r *router) learn(own netip.Addr) error {
 // reach makes a route to the VM if its address is of another network than this host's, from an
 // address that it can answer to.
 func (r *router) reach(own netip.Addr, from net.IP) error {
-	if r.Lease.Guest.Contains(own) {
+	if r.Lease.VM.Contains(own) {
 		return nil
 	}
 	dst := &net.IPNet{IP: own.AsSlice(), Mask: net.CIDRMask(32, 32)}

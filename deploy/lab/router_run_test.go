@@ -10,7 +10,7 @@ import (
 
 var (
 	routedVM = net.HardwareAddr{0x52, 0x54, 0, 1, 2, 3}
-	lease    = dhcpLease{MAC: routedVM, Guest: netip.MustParsePrefix("192.0.2.10/24"), Router: netip.MustParseAddr("192.0.2.1")}
+	lease    = dhcpLease{MAC: routedVM, VM: netip.MustParsePrefix("192.0.2.10/24"), Router: netip.MustParseAddr("192.0.2.1")}
 )
 
 // message is a client's DHCP message, written from RFC 2131 and independently of the server.

@@ -45,5 +45,5 @@ func (l *Lab) connectInside(ctx context.Context) error {
 		return err
 	}
 	return ipBatch(ctx, l.ns(Client), fmt.Sprintf("route add %s via %s\nroute add %s via %s",
-		image.RoutedIPv4, image.GuestIPv4, image.RoutedIPv6, image.GuestIPv6))
+		image.RoutedIPv4, image.IPv4, image.RoutedIPv6, image.IPv6))
 }

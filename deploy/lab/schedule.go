@@ -177,9 +177,9 @@ func step(seed uint64, n int, t terms) Step {
 // transfers are what clients begin anew in a step, and finish.
 var transfers = []client.Load{
 	{Kind: client.Download, Size: 2 << 20, Rate: 500 << 10, Count: 1},
-	{Kind: client.Download, Size: 1 << 20, Rate: 500 << 10, Count: 1, Host: image.GuestIPv6},
+	{Kind: client.Download, Size: 1 << 20, Rate: 500 << 10, Count: 1, Host: image.IPv6},
 	{Kind: client.Upload, Size: 1 << 20, Rate: 300 << 10, Count: 1},
-	{Kind: client.Upload, Size: 1 << 20, Rate: 300 << 10, Count: 1, Host: image.GuestIPv6},
+	{Kind: client.Upload, Size: 1 << 20, Rate: 300 << 10, Count: 1, Host: image.IPv6},
 	{Kind: client.HTTPS, Size: 16 << 10, Rate: 5, Count: 10},
 	{Kind: client.Random, Rate: 5, Count: 20},
 	{Kind: client.Fetch, Size: 128 << 10, Rate: 64 << 10, Count: 2},
@@ -190,7 +190,7 @@ var transfers = []client.Load{
 var lasting = []client.Load{
 	{Kind: client.SSH, Name: "ssh session"}, // first, so that it logs in before the others load the VM
 	{Kind: client.Echo, Name: "echo", Rate: 40 << 10},
-	{Kind: client.Echo, Name: "echo over IPv6", Host: image.GuestIPv6, Rate: 40 << 10},
+	{Kind: client.Echo, Name: "echo over IPv6", Host: image.IPv6, Rate: 40 << 10},
 	{Kind: client.Counter, Name: "http counter", Rate: 5},
 	{Kind: client.Redis, Name: "redis", Rate: 10},
 	{Kind: client.UDPEcho, Name: "udp echo", Rate: 20},

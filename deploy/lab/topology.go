@@ -74,7 +74,7 @@ const (
 	ClientIPv6 = "2001:db8::1"
 	HostAIPv4  = "198.51.100.1"
 	HostBIPv4  = "198.51.100.2"
-	GuestMAC   = "52:54:00:c0:10:0d"
+	MACOfVM    = "52:54:00:c0:10:0d"
 )
 
 // Bridge is the bridge of a host that leads to the clients.
@@ -102,7 +102,7 @@ func cardAt(i int) moreCard {
 }
 
 // CardIPv4 is the VM's address on its network card i, from 1 on; the first one, 0, has
-// [image.GuestIPv4].
+// [image.IPv4].
 func CardIPv4(i int) string { return fmt.Sprintf("198.18.%d.10", i-1) }
 
 // moreCards are the VM's network cards but the first.
@@ -295,7 +295,7 @@ func (l *Lab) createNetwork(ctx context.Context) error {
 	err := ipBatch(ctx, l.ns(Client), fmt.Sprintf(`
 		addr add %s/%d dev lan0
 		addr add %s/%d dev lan0 nodad
-		link set lan0 up`, ClientIPv4, image.GuestPrefix4, ClientIPv6, image.GuestPrefix6))
+		link set lan0 up`, ClientIPv4, image.Prefix4, ClientIPv6, image.Prefix6))
 	if err != nil || !l.state.Router {
 		return err
 	}

@@ -26,7 +26,7 @@ func (l *Lab) Observe() (w *wiretap.Observer, err error) {
 		ports[lanNet.port(n)] = n
 	}
 	err = inNetns(l.ns(sw), func() (err error) {
-		w, err = wiretap.Open(ports, GuestMAC)
+		w, err = wiretap.Open(ports, MACOfVM)
 		return err
 	})
 	return w, err

@@ -267,7 +267,7 @@ func (l *Lab) startVM(ctx context.Context) error {
 		}
 		wait := func() error { return l.AwaitState(ctx, "protected") } // before a spare could take the copy
 		if host == HostA {
-			wait = func() error { return l.awaitGuest(ctx) } // it starts much faster while nobody copies it
+			wait = func() error { return l.awaitVM(ctx) } // it starts much faster while nobody copies it
 		} else if l.state.VMs > 1 {
 			wait = func() error { _, err := AwaitSite(ctx, l); return err }
 		}

@@ -216,10 +216,10 @@ func isSameAddress(a, b *[16]byte) bool {
 	return (le.Uint64(a[:])^le.Uint64(b[:]))|(le.Uint64(a[8:])^le.Uint64(b[8:])) == 0
 }
 
-// Key is the flow of the frame; fromGuest says who sent it.
-func (p *Parsed) Key(fromGuest bool) FlowKey {
+// Key is the flow of the frame; fromVM says who sent it.
+func (p *Parsed) Key(fromVM bool) FlowKey {
 	k := FlowKey{Ether: p.Ether, Proto: p.Proto, Kind: p.Kind, VLAN: p.VLAN}
-	if fromGuest {
+	if fromVM {
 		k.Guest, k.Peer, k.GuestPort, k.PeerPort = p.Src, p.Dst, p.SrcPort, p.DstPort
 		return k
 	}

@@ -14,11 +14,11 @@ func (k FlowKey) String() string {
 	if k.Kind == KindOther {
 		return fmt.Sprintf("%v %v -> %v type %#04x", k.Kind, mac(k.Guest), mac(k.Peer), k.Ether)
 	}
-	guest, peer := netip.AddrFrom16(k.Guest).Unmap(), netip.AddrFrom16(k.Peer).Unmap()
+	vm, peer := netip.AddrFrom16(k.Guest).Unmap(), netip.AddrFrom16(k.Peer).Unmap()
 	if k.GuestPort|k.PeerPort != 0 {
-		return fmt.Sprintf("%v %v -> %v", k.Kind, netip.AddrPortFrom(guest, k.GuestPort), netip.AddrPortFrom(peer, k.PeerPort))
+		return fmt.Sprintf("%v %v -> %v", k.Kind, netip.AddrPortFrom(vm, k.GuestPort), netip.AddrPortFrom(peer, k.PeerPort))
 	}
-	return fmt.Sprintf("%v %v -> %v", k.Kind, guest, peer)
+	return fmt.Sprintf("%v %v -> %v", k.Kind, vm, peer)
 }
 
 func mac(a [16]byte) string {

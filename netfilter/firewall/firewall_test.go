@@ -17,14 +17,14 @@ import (
 func TestMain(m *testing.M) { netnstest.Main(m) }
 
 // site is a host whose bridge joins two others, and gives what it carries to the firewall.
-type site struct{ host, guest, client *netnstest.NS }
+type site struct{ host, vm, client *netnstest.NS }
 
 func newSite(t *testing.T) *site {
 	s := &site{netnstest.New(t, "host"), netnstest.New(t, "guest"), netnstest.New(t, "client")}
-	netnstest.Veth(s.guest, "eth0", s.host, "vm0upbr")
+	netnstest.Veth(s.vm, "eth0", s.host, "vm0upbr")
 	netnstest.Veth(s.client, "eth0", s.host, "port0")
 	s.host.Bridge("br0", "vm0upbr", "port0")
-	s.guest.Addr("eth0", "192.0.2.2/24")
+	s.vm.Addr("eth0", "192.0.2.2/24")
 	s.client.Addr("eth0", "192.0.2.1/24")
 	s.call(t, "1")
 	return s
@@ -36,7 +36,7 @@ func (s *site) call(t *testing.T, on string) {
 
 // reaches reports whether a connection to the VM can be made.
 func (s *site) reaches(limit time.Duration) bool {
-	l := s.guest.Listen("192.0.2.2:0")
+	l := s.vm.Listen("192.0.2.2:0")
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

@@ -48,20 +48,20 @@ func TestConnectionReturns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			s.guest.Addr("eth0", "2001:db8::2/64")
+			s.vm.Addr("eth0", "2001:db8::2/64")
 			s.client.Addr("eth0", "2001:db8::1/64")
 			s.dropInvalid(c.zone)
 			watch := func(on string) { s.sysctl("bridge/bridge-nf-call-"+c.tables, on) }
 			watch("1")
-			l := s.guest.Listen(net.JoinHostPort(c.address, "0"))
+			l := s.vm.Listen(net.JoinHostPort(c.address, "0"))
 			defer l.Close()
 			client, err := s.client.Dial(t.Context(), "tcp", l.Addr().String())
 			must.OK(t, err)
 			defer client.Close()
-			guest, err := l.Accept()
+			vm, err := l.Accept()
 			must.OK(t, err)
-			defer guest.Close()
-			go io.Copy(guest, guest)
+			defer vm.Close()
+			go io.Copy(vm, vm)
 			echo := func(limit time.Duration) error {
 				client.SetDeadline(time.Now().Add(limit))
 				client.Write([]byte{1})

@@ -56,7 +56,7 @@ func FuzzLog(f *testing.F) {
 			case 8:
 				l.Again(now, give)
 			case 9:
-				l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST})
+				l.ObserveVM(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST})
 			case 10:
 				l.Promoted()
 			case 11:

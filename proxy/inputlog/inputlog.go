@@ -98,11 +98,11 @@ type flow struct {
 	acked frame.Num
 	// ackedIn is the epoch of acked, which is valid only in that epoch.
 	ackedIn uint64
-	// guestAck is the highest acknowledgement of this copy.
-	guestAck frame.Num
-	// guestIn is the epoch of guestAck, which is valid only in that epoch, because a checkpoint may
+	// vmAck is the highest acknowledgement of this copy.
+	vmAck frame.Num
+	// vmIn is the epoch of vmAck, which is valid only in that epoch, because a checkpoint may
 	// set this copy back.
-	guestIn uint64
+	vmIn uint64
 	// conn grows when a connection begins or is reset. Entries of earlier connections are not
 	// needed; see isCurrent.
 	conn uint32
@@ -290,9 +290,9 @@ func (l *Log) isAckedToClient(e *entry) bool {
 	return l.promoted || e.flow.ackedIn == l.epoch && !e.end.After(e.flow.acked)
 }
 
-// isAckedByGuest reports whether this copy has acknowledged the entry since the last checkpoint.
-func (l *Log) isAckedByGuest(e *entry) bool {
-	return e.flow.guestIn == l.epoch && !e.end.After(e.flow.guestAck)
+// isAckedByVM reports whether this copy has acknowledged the entry since the last checkpoint.
+func (l *Log) isAckedByVM(e *entry) bool {
+	return e.flow.vmIn == l.epoch && !e.end.After(e.flow.vmAck)
 }
 
 // isCurrent reports whether the entry belongs to the flow's newest connection. A checkpoint can
@@ -305,7 +305,7 @@ func (e *entry) isCurrent() bool {
 
 // isNeeded reports whether the entry must stay in the log.
 func (l *Log) isNeeded(e *entry) bool {
-	return e.isCurrent() && !(l.isAckedToClient(e) && l.isAckedByGuest(e))
+	return e.isCurrent() && !(l.isAckedToClient(e) && l.isAckedByVM(e))
 }
 
 func (l *Log) freeEntry(i int) {
@@ -346,9 +346,9 @@ func (l *Log) Released(now int64, key frame.FlowKey, ack frame.Num) {
 	l.trimHead()
 }
 
-// Guest takes a segment of this copy. It records what this copy has acknowledged, and whether it
+// ObserveVM takes a segment of this copy. It records what this copy has acknowledged, and whether it
 // has reset the connection or opened a new one on the same ports.
-func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
+func (l *Log) ObserveVM(key frame.FlowKey, p *frame.Parsed) {
 	f := l.findFlow(&key)
 	if f == nil || p.Kind != frame.KindTCP {
 		return
@@ -363,13 +363,13 @@ func (l *Log) Guest(key frame.FlowKey, p *frame.Parsed) {
 			name = p.Seq
 		}
 		if name != f.opened {
-			f.opened, f.closed, f.ackedIn, f.guestIn, f.resets = name, false, 0, 0, frame.Resets{}
+			f.opened, f.closed, f.ackedIn, f.vmIn, f.resets = name, false, 0, 0, frame.Resets{}
 			f.conn++
 			l.trimHead()
 		}
 	}
-	if p.Flags&frame.ACK != 0 && (f.guestIn != l.epoch || p.Ack.After(f.guestAck)) {
-		f.guestAck, f.guestIn, f.tries = p.Ack, l.epoch, 0
+	if p.Flags&frame.ACK != 0 && (f.vmIn != l.epoch || p.Ack.After(f.vmAck)) {
+		f.vmAck, f.vmIn, f.tries = p.Ack, l.epoch, 0
 		f.resets.Acked(p.Ack)
 		l.trimHead()
 	}
@@ -444,7 +444,7 @@ var gone = &flow{}
 func (l *Log) Replay(now int64, give func(buf []byte)) {
 	for i := l.head; i < len(l.entries); i++ {
 		e := &l.entries[i]
-		if l.isNeeded(e) && !l.isAckedByGuest(e) && !e.flow.resets.Taken() {
+		if l.isNeeded(e) && !l.isAckedByVM(e) && !e.flow.resets.Taken() {
 			e.given = now
 			give(e.buf)
 		}

@@ -16,12 +16,12 @@ func segment(seq uint32, n int, flags uint8) (frame.FlowKey, *frame.Parsed, []by
 
 // acked lets this copy acknowledge the bytes before ack.
 func acked(l *Log, key frame.FlowKey, ack frame.Num) {
-	l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.ACK, Ack: ack})
+	l.ObserveVM(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.ACK, Ack: ack})
 }
 
 // opens lets this copy answer the SYN that has the number seq.
 func opens(l *Log, key frame.FlowKey, seq frame.Num) {
-	l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.SYN | frame.ACK, Seq: 4711, Ack: seq + 1})
+	l.ObserveVM(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.SYN | frame.ACK, Seq: 4711, Ack: seq + 1})
 }
 
 func replayed(l *Log) (first []byte) {
@@ -63,9 +63,9 @@ func TestInvariant3InputLog(t *testing.T) {
 	}
 }
 
-// TestGuestSetBack: data that was not acknowledged to the client before a checkpoint is given again
+// TestVMSetBack: data that was not acknowledged to the client before a checkpoint is given again
 // after it, although this copy had acknowledged the data before.
-func TestGuestSetBack(t *testing.T) {
+func TestVMSetBack(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)
 	l.Add(1, key, p, b)
@@ -122,7 +122,9 @@ func TestReset(t *testing.T) {
 			_, p, b := segment(110, 0, frame.RST)
 			l.Add(2, key, p, b)
 		},
-		"guest": func(l *Log, key frame.FlowKey) { l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST}) },
+		"guest": func(l *Log, key frame.FlowKey) {
+			l.ObserveVM(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST})
+		},
 		"new connection": func(l *Log, key frame.FlowKey) {
 			_, p, b := segment(77777, 0, frame.SYN)
 			l.Add(2, key, p, b)
@@ -146,7 +148,7 @@ func TestPortsAfterReset(t *testing.T) {
 	l := New()
 	key, p, b := segment(100, 10, 0)
 	l.Add(1, key, p, b)
-	l.Guest(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST})
+	l.ObserveVM(key, &frame.Parsed{Kind: frame.KindTCP, Flags: frame.RST})
 	_, p, b = segment(200, 10, 0)
 	l.Add(2, key, p, b)
 	other := key

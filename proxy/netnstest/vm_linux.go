@@ -18,24 +18,24 @@ import (
 // virtio-net header and every offload. Its operating system is the network stack of a namespace of
 // its own, behind device eth0. TCP with 64 KiB segments and partial checksums is therefore real.
 type VM struct {
-	host, guest *os.File
-	tags        []uint32
-	wg          sync.WaitGroup
+	host, device *os.File
+	tags         []uint32
+	wg           sync.WaitGroup
 
 	mu sync.RWMutex // held by the pumps for reading while a frame is on its way, by Freeze for writing
 
-	// ToHost and ToGuest count the frames carried.
-	ToHost, ToGuest atomic.Uint64
+	// ToHost and ToVM count the frames carried.
+	ToHost, ToVM atomic.Uint64
 }
 
-// GuestDevice is the name of the network device inside the stand-in.
-const GuestDevice = "eth0"
+// VMDevice is the name of the network device inside the stand-in.
+const VMDevice = "eth0"
 
 // VMConfig describes a stand-in.
 type VMConfig struct {
 	Tap string // the host's tap; made if it does not exist
 	MAC string // hardware address of the VM
-	// Device is the VM's network device: GuestDevice, or another device for a further network card.
+	// Device is the VM's network device: VMDevice, or another device for a further network card.
 	Device string
 	Addrs  []string // addresses of the VM, CIDR
 	// Tags are VLAN tags (tag protocol identifier << 16 | tag control information), outermost
@@ -46,9 +46,9 @@ type VMConfig struct {
 
 // NewVM attaches a stand-in to a tap of host; its network stack is that of the namespace vm. The
 // stand-in is detached when the test ends.
-func NewVM(host, guest *NS, c VMConfig) *VM {
+func NewVM(host, vmNS *NS, c VMConfig) *VM {
 	host.t.Helper()
-	device := cmp.Or(c.Device, GuestDevice)
+	device := cmp.Or(c.Device, VMDevice)
 	v := &VM{tags: c.Tags}
 	host.Must(func() (err error) {
 		// Who made the tap has closed it, but a program that this process started at the same
@@ -59,15 +59,15 @@ func NewVM(host, guest *NS, c VMConfig) *VM {
 			}
 		}
 	})
-	guest.Must(func() (err error) { v.guest, err = afpacket.OpenTap(device, afpacket.OffloadTSO); return err })
-	guest.Quiet(device)
-	guest.MAC(device, c.MAC)
-	guest.MTU(device, 1500-afpacket.TagLen*len(c.Tags))
-	guest.Up(device)
-	guest.Addr(device, c.Addrs...)
+	vmNS.Must(func() (err error) { v.device, err = afpacket.OpenTap(device, afpacket.OffloadTSO); return err })
+	vmNS.Quiet(device)
+	vmNS.MAC(device, c.MAC)
+	vmNS.MTU(device, 1500-afpacket.TagLen*len(c.Tags))
+	vmNS.Up(device)
+	vmNS.Addr(device, c.Addrs...)
 	v.wg.Add(2)
-	go v.pump(v.host, v.guest, v.untag, &v.ToGuest)
-	go v.pump(v.guest, v.host, v.tag, &v.ToHost)
+	go v.pump(v.host, v.device, v.untag, &v.ToVM)
+	go v.pump(v.device, v.host, v.tag, &v.ToHost)
 	host.t.Cleanup(v.Close)
 	return v
 }
@@ -85,7 +85,7 @@ func (v *VM) Thaw() { v.mu.Unlock() }
 // Close detaches the stand-in from both taps. It may be called twice.
 func (v *VM) Close() {
 	v.host.Close()
-	v.guest.Close()
+	v.device.Close()
 	v.wg.Wait()
 }
 

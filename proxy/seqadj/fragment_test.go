@@ -16,11 +16,11 @@ func TestFragmentsAreRewritten(t *testing.T) {
 	for i := range payload {
 		payload[i] = byte(i * 7)
 	}
-	for _, c := range []struct{ name, client, guest string }{
+	for _, c := range []struct{ name, client, vm string }{
 		{"IPv4", "192.0.2.1:40000", "192.0.2.2:80"},
 		{"IPv6", "[2001:db8::1]:40000", "[2001:db8::2]:80"},
 	} {
-		whole := frametest.TCP{Src: frametest.A(c.client), Dst: frametest.A(c.guest), Seq: 70, Ack: 5_000_000, Flags: frame.ACK,
+		whole := frametest.TCP{Src: frametest.A(c.client), Dst: frametest.A(c.vm), Seq: 70, Ack: 5_000_000, Flags: frame.ACK,
 			Options: frametest.TS(7, 1000), Payload: payload}.Bytes()
 		var p frame.Parsed
 		frame.Parse(whole, &p)

@@ -10,21 +10,21 @@ import (
 
 // rewritten returns a table with one connection, in which the VM expects the client's byte number
 // 1000 next. It also returns a function that lets either side send a segment at a given time.
-func rewritten() (tb *Table, say func(now int64, fromGuest bool, s frametest.TCP)) {
+func rewritten() (tb *Table, say func(now int64, fromVM bool, s frametest.TCP)) {
 	tb = New()
-	client, guest := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.2:80")
-	say = func(now int64, fromGuest bool, s frametest.TCP) {
+	client, vm := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.2:80")
+	say = func(now int64, fromVM bool, s frametest.TCP) {
 		var p frame.Parsed
-		s.Src, s.Dst = client, guest
-		if fromGuest {
-			s.Src, s.Dst = guest, client
+		s.Src, s.Dst = client, vm
+		if fromVM {
+			s.Src, s.Dst = vm, client
 		}
 		b := s.Bytes()
 		frame.Parse(b, &p)
 		if len(tb.flows) == 0 {
-			tb.Add(now, compare.Adjusted{Key: p.Key(fromGuest), SeqOff: 1_000_000})
+			tb.Add(now, compare.Adjusted{Key: p.Key(fromVM), SeqOff: 1_000_000})
 		}
-		if fromGuest {
+		if fromVM {
 			tb.Out(now, b, &p, p.Len())
 		} else {
 			tb.In(now, b, &p)
@@ -36,13 +36,13 @@ func rewritten() (tb *Table, say func(now int64, fromGuest bool, s frametest.TCP
 
 // TestResetThatIsNotTaken: a connection that goes on is rewritten, whatever reset was seen in it.
 func TestResetThatIsNotTaken(t *testing.T) {
-	for name, fromGuest := range map[string]bool{"client": false, "guest": true} {
+	for name, fromVM := range map[string]bool{"client": false, "guest": true} {
 		tb, say := rewritten()
 		reset := frametest.TCP{Seq: 0xdeadbeef, Flags: frame.RST}
-		if !fromGuest {
+		if !fromVM {
 			reset.Seq = 1001 // in the window, but not the number that the VM expects
 		}
-		say(2, fromGuest, reset)
+		say(2, fromVM, reset)
 		say(3, true, frametest.TCP{Seq: 4_000_000, Ack: 1000, Flags: frame.ACK})
 		if tb.Expire(4 + linger) {
 			t.Errorf("%s: forgotten after a reset that ended nothing", name)
@@ -52,13 +52,13 @@ func TestResetThatIsNotTaken(t *testing.T) {
 
 // TestResetThatIsTaken: a connection that was reset is forgotten after a while, and not before.
 func TestResetThatIsTaken(t *testing.T) {
-	for name, fromGuest := range map[string]bool{"client": false, "guest": true} {
+	for name, fromVM := range map[string]bool{"client": false, "guest": true} {
 		tb, say := rewritten()
 		reset := frametest.TCP{Seq: 1000, Flags: frame.RST}
-		if fromGuest {
+		if fromVM {
 			reset.Seq = 4_000_000
 		}
-		say(2, fromGuest, reset)
+		say(2, fromVM, reset)
 		if tb.Expire(2 + linger) {
 			t.Errorf("%s: forgotten while late repetitions may come", name)
 		}

@@ -60,8 +60,8 @@ type flow struct {
 	ackIn bool
 	// resets tracks whether the client has reset the connection.
 	resets frame.Resets
-	// guestReset is set if the VM's newest segment is a reset.
-	guestReset bool
+	// vmReset is set if the VM's newest segment is a reset.
+	vmReset bool
 	// ended is set if the connection was already closed when it was added.
 	ended bool
 	// closedAt is when the connection was closed or reset, or 0 while it is open.
@@ -156,8 +156,8 @@ func (e *flow) noteOutput(now int64, p *frame.Parsed, n int) {
 	if p.Flags&frame.FIN != 0 {
 		e.finOut, e.finSeq = true, p.Seq.Add(uint32(n)+1)
 	}
-	e.guestReset = p.Flags&frame.RST != 0
-	if p.Flags&frame.ACK != 0 && !e.guestReset {
+	e.vmReset = p.Flags&frame.RST != 0
+	if p.Flags&frame.ACK != 0 && !e.vmReset {
 		e.resets.Acked(p.Ack)
 		// Nothing follows a FIN, so any other number means that the VM has not accepted that FIN.
 		e.ackOut = e.ackOut || e.finIn && p.Ack == e.finPeer
@@ -187,7 +187,7 @@ func (t *Table) In(now int64, buf []byte, p *frame.Parsed) {
 		// opens a new one.
 		return
 	}
-	ed := ToGuest(e.seqOff, e.tsOff)
+	ed := ToVM(e.seqOff, e.tsOff)
 	if p.Flags&frame.FIN != 0 {
 		e.finIn, e.finPeer = true, p.SegEnd()
 	}
@@ -209,43 +209,43 @@ func (t *Table) rewriteFirstFragment(now int64, buf []byte, p *frame.Parsed) {
 	}
 	if e := t.flows[q.Key(false)]; e != nil {
 		e.touched = now
-		ToGuest(e.seqOff, e.tsOff).Rewrite(buf, &q)
+		ToVM(e.seqOff, e.tsOff).Rewrite(buf, &q)
 	}
 }
 
 // rewriteQuoted rewrites the segment that an ICMP error quotes. The segment's sender ignores the
 // error unless it finds its own sequence number there (RFC 5927 section 4.1). It would then never
 // learn that its segments are too long.
-func (t *Table) rewriteQuoted(buf []byte, p *frame.Parsed, toGuest bool) {
+func (t *Table) rewriteQuoted(buf []byte, p *frame.Parsed, toVM bool) {
 	var q frame.Parsed
 	if !p.Quoted(buf, &q) {
 		return
 	}
-	e := t.flows[q.Key(toGuest)]
+	e := t.flows[q.Key(toVM)]
 	switch {
 	case e == nil:
-	case toGuest:
-		ReturnedToGuest(e.seqOff, e.tsOff).RewriteQuoted(buf, p, &q)
+	case toVM:
+		ReturnedToVM(e.seqOff, e.tsOff).RewriteQuoted(buf, p, &q)
 	default:
-		ToGuest(-e.seqOff, -e.tsOff).RewriteQuoted(buf, p, &q)
+		ToVM(-e.seqOff, -e.tsOff).RewriteQuoted(buf, p, &q)
 	}
 }
 
-// ToGuest returns the edit that translates a client's frame into the space of a copy that is seqOff
+// ToVM returns the edit that translates a client's frame into the space of a copy that is seqOff
 // and tsOff behind the client's numbers.
-func ToGuest(seqOff, tsOff uint32) frame.Edit {
+func ToVM(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{AckAdd: -seqOff, SACKAdd: -seqOff, TSEcrAdd: -tsOff}
 }
 
-// ReturnedToGuest returns the edit that translates a segment of the VM, quoted in an ICMP error,
+// ReturnedToVM returns the edit that translates a segment of the VM, quoted in an ICMP error,
 // into the space of a copy that is seqOff and tsOff behind the client's numbers.
-func ReturnedToGuest(seqOff, tsOff uint32) frame.Edit {
+func ReturnedToVM(seqOff, tsOff uint32) frame.Edit {
 	return frame.Edit{SeqAdd: -seqOff, TSValAdd: -tsOff}
 }
 
 // updateClosed updates closedAt. A connection that continues after a reset counts as open again.
 func (e *flow) updateClosed(now int64) {
-	switch closed := e.ended || e.ackIn && e.ackOut || e.guestReset || e.resets.Taken(); {
+	switch closed := e.ended || e.ackIn && e.ackOut || e.vmReset || e.resets.Taken(); {
 	case !closed:
 		e.closedAt = 0
 	case e.closedAt == 0:

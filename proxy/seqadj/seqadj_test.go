@@ -13,16 +13,16 @@ import (
 )
 
 // tcpFrame builds a frame with complete checksums, as a VM without offloads sends it.
-func tcpFrame(t *testing.T, fromGuest bool, tcp layers.TCP, payload []byte) ([]byte, *frame.Parsed) {
+func tcpFrame(t *testing.T, fromVM bool, tcp layers.TCP, payload []byte) ([]byte, *frame.Parsed) {
 	t.Helper()
-	guest, client := net.IPv4(192, 0, 2, 10), net.IPv4(192, 0, 2, 1)
+	vm, client := net.IPv4(192, 0, 2, 10), net.IPv4(192, 0, 2, 1)
 	eth := layers.Ethernet{SrcMAC: make([]byte, 6), DstMAC: make([]byte, 6), EthernetType: layers.EthernetTypeIPv4}
-	ip := layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolTCP, SrcIP: client, DstIP: guest}
+	ip := layers.IPv4{Version: 4, TTL: 64, Protocol: layers.IPProtocolTCP, SrcIP: client, DstIP: vm}
 	tcp.SrcPort, tcp.DstPort = 40000, 80
-	if fromGuest {
-		ip.SrcIP, ip.DstIP, tcp.SrcPort, tcp.DstPort = guest, client, 80, 40000
+	if fromVM {
+		ip.SrcIP, ip.DstIP, tcp.SrcPort, tcp.DstPort = vm, client, 80, 40000
 	}
-	tcp.ACK = !tcp.SYN || fromGuest
+	tcp.ACK = !tcp.SYN || fromVM
 	tcp.SetNetworkLayerForChecksum(&ip)
 	buf := gopacket.NewSerializeBuffer()
 	must.OK(t, gopacket.SerializeLayers(buf, gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}, &eth, &ip, &tcp, gopacket.Payload(payload)))

@@ -26,7 +26,7 @@ const (
 	_      Where = iota
 	Local        // this host's image; the other host's image is intact
 	Remote       // the other host's image, or the connection to it; this host's image is intact
-	Guest        // the error has reached the VM's device, and stopped the VM
+	InVM         // the error has reached the VM's device, and stopped the VM
 )
 
 func (w Where) String() string {
@@ -35,7 +35,7 @@ func (w Where) String() string {
 		return "the image here"
 	case Remote:
 		return "the image of the other host"
-	case Guest:
+	case InVM:
 		return "the VM's disk"
 	}
 	return fmt.Sprintf("Where(%d)", uint8(w))
@@ -80,7 +80,7 @@ func FaultOf(e qmp.Event) (f Fault, ok bool) {
 			Reason    string `json:"reason"`
 		}
 		_ = json.Unmarshal(e.Data, &d) // fields that cannot be read stay empty
-		f.Where, f.Write, f.Text = Guest, d.Operation == "write", d.Reason
+		f.Where, f.Write, f.Text = InVM, d.Operation == "write", d.Reason
 		for _, top := range []string{"colod-disk", "colod-copied", "colod-front", "colod-bounce", "colod-zeros", "colod-gate"} {
 			f.Disk = max(f.Disk, index(d.Node, top))
 		}

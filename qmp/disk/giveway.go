@@ -21,8 +21,8 @@ const (
 	waitShare = 0.1
 )
 
-// guestLoad tells whether the VM is waiting for its disks.
-type guestLoad struct {
+// vmLoad tells whether the VM is waiting for its disks.
+type vmLoad struct {
 	q      QMP
 	at     time.Time     // when QEMU was last asked
 	waited time.Duration // how long the VM's requests had waited in all by then
@@ -31,7 +31,7 @@ type guestLoad struct {
 }
 
 // look asks QEMU, at most once in loadInterval, and reports whether it did.
-func (g *guestLoad) look(ctx context.Context) bool {
+func (g *vmLoad) look(ctx context.Context) bool {
 	elapsed := time.Since(g.at)
 	if elapsed < loadInterval {
 		return false
@@ -55,7 +55,7 @@ func (g *guestLoad) look(ctx context.Context) bool {
 
 // admit reports whether a comparison with underWay chunks under way may ask for another chunk.
 // While the VM is busy, it reads one chunk at a time, and rests for as long as the last chunk took.
-func (g *guestLoad) admit(ctx context.Context, underWay int) bool {
+func (g *vmLoad) admit(ctx context.Context, underWay int) bool {
 	if g.look(ctx); g.busy && underWay > 0 {
 		return false
 	}
@@ -68,7 +68,7 @@ func (g *guestLoad) admit(ctx context.Context, underWay int) bool {
 
 // restCopies pauses the running copies for one interval if the VM was busy in the last interval. A
 // paused mirror still passes the VM's writes on.
-func (g *guestLoad) restCopies(ctx context.Context) error {
+func (g *vmLoad) restCopies(ctx context.Context) error {
 	if !g.look(ctx) || !g.busy {
 		return nil
 	}

@@ -99,14 +99,14 @@ func TestFaultOf(t *testing.T) {
 		{EventQuorumBad, `{"node-name":"colod-replica1","type":"write","error":"No space left on device","sector-num":0,"sectors-count":8}`, Fault{Where: Remote, Disk: 1, Write: true, Text: "No space left on device", Replica: true}, true},
 		{EventQuorumBad, `{"node-name":"colod-base0","type":"flush","error":"Input/output error"}`, Fault{Where: Local, Disk: 0, Write: true, Text: "Input/output error"}, true},
 		{EventQuorumBad, `{"node-name":"colod-top2","type":"read"}`, Fault{Where: Local, Disk: 2, Write: false, Text: ""}, true},
-		{EventIOError, `{"device":"","node-name":"colod-disk3","operation":"write","action":"stop","nospace":true,"reason":"No space left on device"}`, Fault{Where: Guest, Disk: 3, Write: true, Text: "No space left on device"}, true},
-		{EventIOError, `{"node-name":"colod-disk3","operation":"read","action":"report","reason":"x"}`, Fault{Where: Guest, Disk: 3, Write: false, Text: "x"}, false},
+		{EventIOError, `{"device":"","node-name":"colod-disk3","operation":"write","action":"stop","nospace":true,"reason":"No space left on device"}`, Fault{Where: InVM, Disk: 3, Write: true, Text: "No space left on device"}, true},
+		{EventIOError, `{"node-name":"colod-disk3","operation":"read","action":"report","reason":"x"}`, Fault{Where: InVM, Disk: 3, Write: false, Text: "x"}, false},
 		{EventJobEnded, `{"device":"colod-copy0","error":"Input/output error"}`, Fault{Where: Remote, Disk: 0, Write: true, Text: "Input/output error"}, true},
 		{EventJobEnded, `{"device":"colod-copy0"}`, Fault{Where: Remote, Disk: 0, Write: true, Text: ""}, false},
 		{"STOP", ``, Fault{Disk: -1}, false},
 		{EventQuorumBad, `{"node-name":"colod-saved1","type":"write","error":"Input/output error"}`, Fault{Where: Remote, Disk: 1, Write: true, Text: "Input/output error"}, true},
 		{EventQuorumBad, `{"node-name":"colod-behind1","type":"write"}`, Fault{Disk: -1, Write: true}, false},
-		{EventIOError, `{"node-name":"colod-copied2","operation":"write","action":"stop","reason":"Input/output error"}`, Fault{Where: Guest, Disk: 2, Write: true, Text: "Input/output error"}, true},
+		{EventIOError, `{"node-name":"colod-copied2","operation":"write","action":"stop","reason":"Input/output error"}`, Fault{Where: InVM, Disk: 2, Write: true, Text: "Input/output error"}, true},
 		{EventQuorumBad, `nonsense`, Fault{Where: Local, Disk: -1, Write: true, Text: ""}, true},
 	} {
 		f, ok := FaultOf(qmp.Event{Name: c.name, Data: json.RawMessage(c.data)})

@@ -22,7 +22,7 @@ func TestRealLogAfterTakeover(t *testing.T) {
 		x.copyDisks()
 		log := x.logActivity()
 		a.write(0, 3, fmt.Sprint(2+round, "M"), "4k")
-		x.copyGuest()
+		x.copyVM()
 		x.checkpoint()
 		must.OK(t, log.BeginRound(testContext(t, time.Minute), a.qemu.Monitor(), 2))
 	}

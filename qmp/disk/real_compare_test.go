@@ -64,7 +64,7 @@ func TestRealCompare(t *testing.T) {
 	if most := uint64(6<<20 + 2*n*(64<<10)); !changed || bytes > most {
 		t.Errorf("copied %d bytes, changes only %v: want what differs, %d at most", bytes, changed, most)
 	}
-	x.copyGuest()
+	x.copyVM()
 	x.checkpoint()
 	a.reads(0, 0, "60M", "4k")
 	x.cut()

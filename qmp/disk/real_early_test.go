@@ -126,7 +126,7 @@ func TestRealEarlyWriteFails(t *testing.T) {
 	x.copyDisks()
 	x.streamP.HideBreak(time.Hour)
 	x.streamP.ConfirmEarly()
-	x.copyGuest()
+	x.copyVM()
 	a.write(0, 1, "0", "960k")
 	resume := x.stopWire()
 	a.write(0, 2, "8M", "96k")

@@ -100,7 +100,7 @@ func TestRealSecondaryFull(t *testing.T) {
 			}
 			x := prepareUnchecked(t, a, b)
 			x.copyDisks()
-			x.copyGuest()
+			x.copyVM()
 			ev := a.qemu.Subscribe(0)
 			defer ev.Close()
 			a.write(0, 1, "0", "16M")
@@ -172,7 +172,7 @@ func TestRealPrimaryFull(t *testing.T) {
 		}
 	}
 	wantFailure("while the memory is copied")
-	x.copyGuest()
+	x.copyVM()
 	wantFailure("protected")
 	a.write(0, 1, "0", "1M")
 	x.checkpoint()

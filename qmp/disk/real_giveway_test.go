@@ -57,7 +57,7 @@ func TestRealCopyGivesWay(t *testing.T) {
 
 func TestComparisonGivesWay(t *testing.T) {
 	q := &busyGuest{began: time.Now(), ran: map[string]int{}}
-	load := guestLoad{q: q}
+	load := vmLoad{q: q}
 	if !load.admit(t.Context(), 3) {
 		t.Error("a chunk is refused before the guest is known to be busy")
 	}

@@ -39,7 +39,7 @@ func TestRealLossOfSecondary(t *testing.T) {
 			t.Errorf("copied %d bytes, changes only %v: want the few MiB that were written", n, changed)
 		}
 		a.write(0, byte(40+gen), "46M", "64k")
-		x.copyGuest()
+		x.copyVM()
 		b.reads(0, byte(40+gen), "46M", "64k")
 		b.reads(0, byte(30+gen), "44M", "1M")
 		b.reads(1, byte(20+gen), "33M", "64k")

@@ -332,11 +332,11 @@ func protect(t testing.TB, p, s *host) *protection {
 	changed, n := x.copyDisks()
 	t.Logf("session %s: disks copied in %v, changes only %v, %d bytes", x.session, time.Since(began).Round(time.Millisecond), changed, n)
 	x.streamP.ConfirmEarly()
-	x.copyGuest()
+	x.copyVM()
 	return x
 }
 
-func (x *protection) copyGuest() {
+func (x *protection) copyVM() {
 	t := x.t
 	t.Helper()
 	ctx := testContext(t, 120*time.Second)

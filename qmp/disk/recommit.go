@@ -129,7 +129,7 @@ func (l *Layout) recommitDisk(ctx context.Context, q QMP, i int, pausing func())
 	if err := q.Run(ctx, "block-commit", commit, nil); err != nil {
 		return err
 	}
-	quiet := &Sync{load: guestLoad{q: q}}
+	quiet := &Sync{load: vmLoad{q: q}}
 	if err := l.await(ctx, q, quiet, i, jobRecommit(i), "ready"); err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ const Memory = "memory"
 // SavedMemory is the VM's memory, with its devices' state. Its file is beside the image of a disk.
 type SavedMemory struct {
 	SavedDisk
-	Guest json.RawMessage `json:"guest"` // describes the QEMU that can resume with the memory, in the caller's own format
+	VM json.RawMessage `json:"guest"` // describes the QEMU that can resume with the memory, in the caller's own format
 }
 
 // Parts are the snapshot's disks and its memory, each of which has a file.

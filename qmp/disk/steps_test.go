@@ -123,13 +123,13 @@ func TestFlushReachesTheImage(t *testing.T) {
 	syncwatch.Run(t, func(w *syncwatch.Watcher) {
 		l, sock, export := withOneImage(t), filepath.Join(t.TempDir(), "s"), flushPrefix+exportName(0)
 		qemutest.ServeNBD(t, sock, export, "-f", Raw, l.Disks[0].Path)
-		guest, err := nbd.Dial(t.Context(), sock, export)
+		vm, err := nbd.Dial(t.Context(), sock, export)
 		must.OK(t, err)
-		defer guest.Close()
+		defer vm.Close()
 		flush := func() error { return l.FlushPrimary(t.Context(), Directly(withBitmaps("", "")), sock) }
-		must.OK(t, guest.Zero(nbd.Range{Len: blockSize}))
+		must.OK(t, vm.Zero(nbd.Range{Len: blockSize}))
 		w.Require(t, l.Disks[0].Path, nil, flush)
-		must.OK(t, guest.Zero(nbd.Range{Len: blockSize}))
+		must.OK(t, vm.Zero(nbd.Range{Len: blockSize}))
 		if w.Fail(l.Disks[0].Path, flush) == nil {
 			t.Error("a failed flush is not reported")
 		}

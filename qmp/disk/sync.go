@@ -59,7 +59,7 @@ type Sync struct {
 	Progress func(Progress)
 
 	all  map[int]bool // disks that are copied whole, because nearly everything differs
-	load guestLoad
+	load vmLoad
 	read int64 // bytes that the comparison has read
 }
 
@@ -106,7 +106,7 @@ func (l *Layout) Start(ctx context.Context, q QMP, s Sync) (Copied, error) {
 		return Copied{}, err
 	}
 	var done Copied
-	s.all, s.load = map[int]bool{}, guestLoad{q: q}
+	s.all, s.load = map[int]bool{}, vmLoad{q: q}
 	if s.Since == "" && s.Compare != nil {
 		s.Since, done.Whole = l.compare(ctx, q, &s)
 		done.Compared, done.Read = done.Whole == nil, s.read

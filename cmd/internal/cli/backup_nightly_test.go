@@ -23,7 +23,7 @@ import (
 
 // offerNight is the API of host a, whose VM web1 has the status first at the start of a command,
 // and later from then on. It returns the outcomes that are reported to it.
-func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket string, reported chan api.BackupOutcome) {
+func offerNight(t *testing.T, vm string, first, later api.PairStatus) (socket string, reported chan api.BackupOutcome) {
 	t.Helper()
 	socket, reported = filepath.Join(t.TempDir(), "api"), make(chan api.BackupOutcome, 2)
 	first.Pair, later.Pair = "web1", "web1"
@@ -43,7 +43,7 @@ func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket
 	})
 	mux.Handle("/", &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "colod" },
-		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", guest) }},
+		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", vm) }},
 	})
 	l, err := net.Listen("unix", socket)
 	must.OK(t, err)
@@ -53,10 +53,10 @@ func offerNight(t *testing.T, guest string, first, later api.PairStatus) (socket
 	return socket, reported
 }
 
-// offerIdentified is offerGuest for a VM with an ID, without which retention deletes nothing.
+// offerIdentified is offerVM for a VM with an ID, without which retention deletes nothing.
 func offerIdentified(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
-	socket, _ = offerNight(t, offerGuest(t, raw, now), api.PairStatus{Speaker: "a"}, api.PairStatus{Speaker: "a"})
+	socket, _ = offerNight(t, offerVM(t, raw, now), api.PairStatus{Speaker: "a"}, api.PairStatus{Speaker: "a"})
 	return socket
 }
 
@@ -64,7 +64,7 @@ func offerIdentified(t *testing.T, raw string, now time.Time) (socket string) {
 func TestNightly(t *testing.T) {
 	raw, file, now := filepath.Join(t.TempDir(), "raw"), filepath.Join(t.TempDir(), "colod.yaml"), time.Now()
 	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
-	guest, yesterday := offerGuest(t, raw, now), now.AddDate(0, 0, -1)
+	vm, yesterday := offerVM(t, raw, now), now.AddDate(0, 0, -1)
 	dirs := t.TempDir()
 	for _, dir := range []string{"1", "2", "3", "4", "5"} {
 		must.OK(t, os.Mkdir(filepath.Join(dirs, dir), 0o700))
@@ -95,7 +95,7 @@ func TestNightly(t *testing.T) {
 		{"a mistake in the file", "{to: nas}", afterB("3", yesterday), here, "not an absolute path", "cannot be read"},
 	} {
 		must.OK(t, os.WriteFile(file, []byte("state_dir: "+dirs+"\nbackup: "+strings.Replace(c.section, "DIRS", dirs, 1)+"\n"+rightConfig), 0o600))
-		socket, reported := offerNight(t, guest, c.first, c.later)
+		socket, reported := offerNight(t, vm, c.first, c.later)
 		said.Reset()
 		code := execute(t.Context(), "", []string{"backup", "--nightly", "--config", file, "--socket", socket}, &said, &said)
 		got := ""
@@ -122,7 +122,7 @@ func TestBackupsNeedTheirMount(t *testing.T) {
 		"--nightly": true, "--all NAS --keep 2": true, "web1 NAS --keep 2": true,
 		"--nightly --wanted " + state: false, "web1": false, "web1 NAS/web1.qcow2": false,
 	} {
-		socket, reported := offerNight(t, offerGuest(t, state+"/raw", time.Now()), here, here)
+		socket, reported := offerNight(t, offerVM(t, state+"/raw", time.Now()), here, here)
 		code, out, said := runLine(t, socket, "backup "+strings.Replace(args, "NAS", nas, 1)+" --config "+state+"/colod.yaml")
 		if code != exitFailed || !strings.Contains(said, nas+" is not mounted") || (len(reported) > 0) != isAlerted {
 			t.Errorf("%s: exit status %d, %d reported, %s%s", args, code, len(reported), out, said)
@@ -141,7 +141,7 @@ func TestRequestedBackupsLeaveTheNights(t *testing.T) {
 	must.OK(t, os.WriteFile(dir+"/colod.yaml", []byte("state_dir: "+dir+"\nbackup: {keep: 1, to: "+to+"}\n"+rightConfig), 0o600))
 	for i, flags := range []string{"", " --wanted " + dir, " --wanted " + dir} {
 		must.OK(t, os.WriteFile(dir+"/backup-wanted.web1", nil, 0o600))
-		socket, reported := offerNight(t, offerGuest(t, dir+"/raw", time.Now().Add(time.Duration(i)*time.Minute)), here, here)
+		socket, reported := offerNight(t, offerVM(t, dir+"/raw", time.Now().Add(time.Duration(i)*time.Minute)), here, here)
 		code, out, said := runLine(t, socket, "backup --nightly --config "+dir+"/colod.yaml"+flags)
 		if code != exitOK || strings.Contains(out, ": deleted") != (i == 2) || (len(reported) > 0) != (i == 0) {
 			t.Errorf("backup %d: exit status %d, %d reported, %s%s", i, code, len(reported), out, said)

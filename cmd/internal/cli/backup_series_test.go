@@ -21,7 +21,7 @@ import (
 	"colod/internal/vmid"
 )
 
-// seriesSite is a host whose VM web1 has the disks of offerGuest.
+// seriesSite is a host whose VM web1 has the disks of offerVM.
 type seriesSite struct {
 	t        *testing.T
 	socket   string
@@ -33,8 +33,8 @@ type seriesSite struct {
 func newSeriesSite(t *testing.T, id string) *seriesSite {
 	raw := filepath.Join(t.TempDir(), "raw")
 	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("a disk. "), 1<<17), 0o600))
-	s := &seriesSite{t, filepath.Join(t.TempDir(), "api"), api.BackupMachine{Config: lostGuest}, api.BackupMachine{Config: lostGuest}, make(chan []byte, 9)}
-	guest, mux := offerGuest(t, raw, time.Now()), http.NewServeMux()
+	s := &seriesSite{t, filepath.Join(t.TempDir(), "api"), api.BackupMachine{Config: lostVM}, api.BackupMachine{Config: lostVM}, make(chan []byte, 9)}
+	vm, mux := offerVM(t, raw, time.Now()), http.NewServeMux()
 	answer := func(pattern string, notes bool, v any) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if body, _ := io.ReadAll(r.Body); notes {
@@ -54,7 +54,7 @@ func newSeriesSite(t *testing.T, id string) *seriesSite {
 	answer("/v1/site", true, api.SiteAnswer{})
 	mux.Handle("/", &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "colod" },
-		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", guest) }},
+		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", vm) }},
 	})
 	l, err := net.Listen("unix", s.socket)
 	must.OK(t, err)
@@ -144,7 +144,7 @@ func TestRestoreAfterDiskChanges(t *testing.T) {
 		{first, "", "disk 0 of the backup is not restored", []int{0}},
 		{second, added, "disk 1 of the backup is not restored", []int{0}},
 	} {
-		s.present.Config = strings.Replace(lostGuest, c.old, c.new, 1)
+		s.present.Config = strings.Replace(lostVM, c.old, c.new, 1)
 		s.expect(exitOK, c.note, "restore", "web1", nas, "--yes")
 		var req api.RestoreRequest
 		must.OK(t, json.Unmarshal(<-s.asked, &req))

@@ -24,7 +24,7 @@ func TestClone(t *testing.T) {
 	raw, s := filepath.Join(t.TempDir(), "raw"), newProtectSite(t)
 	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("a disk. "), 1<<17), 0o600))
 	in := func(name string) string { return filepath.Join(s.dir, name) }
-	original := strings.NewReplacer(`"smp": 2`, `"args": ["-uuid", "`+uuid+`"]`, `"x"`, `"a"`, `"y"`, `"b"`, "203.0.113", "198.51.100", "gone0", "br0").Replace(lostGuest)
+	original := strings.NewReplacer(`"smp": 2`, `"args": ["-uuid", "`+uuid+`"]`, `"x"`, `"a"`, `"y"`, `"b"`, "203.0.113", "198.51.100", "gone0", "br0").Replace(lostVM)
 	p, err := config.CheckPair("original", []byte(original))
 	must.OK(t, err)
 	p.VM.QEMU, p.CDROMs = "qemu-system-x86_64", nil

@@ -11,9 +11,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestRemoveWarnsOfARunningGuest: the entry is removed in any case, and only standard error
+// TestRemoveWarnsOfARunningVM: the entry is removed in any case, and only standard error
 // differs.
-func TestRemoveWarnsOfARunningGuest(t *testing.T) {
+func TestRemoveWarnsOfARunningVM(t *testing.T) {
 	stopped, foreign := clitest.NewStatus("guest1"), clitest.NewStatus("guest1")
 	stopped.Pairs[0] = api.PairStatus{Pair: "guest1", State: "stopped"}
 	foreign.Node = "c"

@@ -55,6 +55,6 @@ the window, run stty rows 50 cols 160 in the VM.`,
 	return cmd
 }
 
-func (c *cli) newConsole(vm string) *console.Guest {
-	return &console.Guest{Daemon: c.daemon(), Name: vm, Out: c.out, Err: c.err}
+func (c *cli) newConsole(vm string) *console.VM {
+	return &console.VM{Daemon: c.daemon(), Name: vm, Out: c.out, Err: c.err}
 }

@@ -179,7 +179,7 @@ func (c *cli) createVM(typed context.Context, o createOptions) error {
 	for _, note := range append(job.Machine.Differs, job.Notes...) {
 		reporter.ShowStep("note", "note: "+note)
 	}
-	if err = job.Run(ctx); errors.Is(err, protect.ErrGuestRuns) {
+	if err = job.Run(ctx); errors.Is(err, protect.ErrVMRuns) {
 		return c.discardNewVM(ctx, job, job.Failure)
 	} else if err != nil {
 		return err

@@ -95,5 +95,5 @@ func (c hostCommands) handoverAtShutdown(ctx context.Context, path string) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(grace, within*9/10))
 	defer cancel()
-	return host.ShutDownGuests(ctx, runDir, c.out)
+	return host.ShutDownVMs(ctx, runDir, c.out)
 }

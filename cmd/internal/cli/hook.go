@@ -41,7 +41,7 @@ func (c *cli) hookCommand() *cobra.Command {
 			case "pre-start": // of Proxmox VE
 				vm, _ = os.ReadFile(filepath.Join(vms, filepath.Base(args[0])+".conf"))
 			}
-			why := c.ownGuest(cmd.Context(), path, string(vm))
+			why := c.ownVM(cmd.Context(), path, string(vm))
 			if why == "" {
 				return nil
 			}
@@ -82,9 +82,9 @@ func listLaunchNotes(configuration string) []string {
 	return notes
 }
 
-// ownGuest says why nobody but colod may start a VM, "" if anybody may. A VM belongs to colod if
+// ownVM says why nobody but colod may start a VM, "" if anybody may. A VM belongs to colod if
 // one of its network cards does. That is on disk, so colod need not run.
-func (c *cli) ownGuest(ctx context.Context, path, vm string) string {
+func (c *cli) ownVM(ctx context.Context, path, vm string) string {
 	vm, _, _ = strings.Cut(vm, "\n[") // snapshots of Proxmox VE
 	macs := map[string]bool{}
 	for _, mac := range macAddress.FindAllString(vm, -1) {

@@ -41,15 +41,15 @@ the VMs that run here. On a terminal it asks first, unless you add --yes or --js
 
 // stopDaemon runs colod host stop.
 func (c hostCommands) stopDaemon(cmd *cobra.Command) error {
-	withGuests, _ := cmd.Flags().GetBool("with-guests")
+	withVMs, _ := cmd.Flags().GetBool("with-guests")
 	yes, _ := cmd.Flags().GetBool("yes")
 	timeout, _ := cmd.Flags().GetDuration("timeout")
 	if !yes && c.isInteractive(cmd.InOrStdin()) {
-		if err := c.confirmDaemonStop(cmd, withGuests); err != nil {
+		if err := c.confirmDaemonStop(cmd, withVMs); err != nil {
 			return err
 		}
 	}
-	if withGuests {
+	if withVMs {
 		// The daemon would do this as well, but could no longer report a VM that keeps running.
 		if err := c.shutDownPrimaries(cmd.Context(), timeout); err != nil {
 			return fmt.Errorf("the daemon is not stopped: %w", err)
@@ -57,7 +57,7 @@ func (c hostCommands) stopDaemon(cmd *cobra.Command) error {
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 	defer cancel()
-	if err := c.client().Stop(ctx, withGuests); err != nil {
+	if err := c.client().Stop(ctx, withVMs); err != nil {
 		return unfinished(err, "stop", timeout)
 	}
 	if c.json {
@@ -67,7 +67,7 @@ func (c hostCommands) stopDaemon(cmd *cobra.Command) error {
 }
 
 // confirmDaemonStop says what the end of the daemon costs, and asks.
-func (c hostCommands) confirmDaemonStop(cmd *cobra.Command, withGuests bool) error {
+func (c hostCommands) confirmDaemonStop(cmd *cobra.Command, withVMs bool) error {
 	st, err := c.fetchStatus(cmd.Context(), nil)
 	if errors.Is(err, api.ErrUnreachable) {
 		return err
@@ -80,7 +80,7 @@ func (c hostCommands) confirmDaemonStop(cmd *cobra.Command, withGuests bool) err
 	var ended, unprotected []string
 	for _, p := range st.Pairs {
 		switch {
-		case p.Role == pair.Primary.String() && withGuests:
+		case p.Role == pair.Primary.String() && withVMs:
 			ended = append(ended, termsafe.Line(p.Pair))
 		case p.Role == pair.Primary.String(), p.Role == pair.Secondary.String():
 			unprotected = append(unprotected, termsafe.Line(p.Pair))

@@ -100,8 +100,8 @@ func (c vmCommands) showDeleted(st *api.PairStatus, file string) error {
 	return nil
 }
 
-// removeGuest takes a deleted VM from the site, and reports what each host has deleted.
-func (c vmCommands) removeGuest(ctx context.Context, st *api.PairStatus, images bool) error {
+// removeVM takes a deleted VM from the site, and reports what each host has deleted.
+func (c vmCommands) removeVM(ctx context.Context, st *api.PairStatus, images bool) error {
 	answer, err := c.sendChange(ctx, api.SiteChange{Pair: st.Pair, Remove: true, Images: images})
 	if err != nil {
 		return fmt.Errorf("%s is deleted, but not removed: %w; run this command again", st.Pair, err)

@@ -19,7 +19,7 @@ func (c *cli) processorCommand() *cobra.Command {
 			models, flags := []string{}, []string{}
 			if all := qmp.HostAbilities(cmd.Context(), "qemu-system-x86_64"); len(all) > 0 {
 				// The last accelerator is KVM, if the host has it.
-				models, flags = qmp.GuestCPUs(all, placement.CPUs), append(flags, all[len(all)-1].SpeculationFlags...)
+				models, flags = qmp.ListCPUModels(all, placement.CPUs), append(flags, all[len(all)-1].SpeculationFlags...)
 			}
 			c.printJSON(map[string][]string{"guest_cpus": models, "guest_cpu_flags": flags})
 			return nil

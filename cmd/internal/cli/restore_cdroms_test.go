@@ -50,7 +50,7 @@ func TestRestoreWritesLostCD(t *testing.T) {
 	lost, kept, outside := filepath.Join(images, "lost.iso"), filepath.Join(images, "kept.iso"), filepath.Join(t.TempDir(), "outside.iso")
 	must.OK(t, os.WriteFile(kept, []byte("new"), 0o600))
 	s.backedUp.CDROMs = map[string][]byte{lost: []byte("old"), kept: []byte("old"), outside: []byte("old")}
-	s.present.Config = strings.Replace(lostGuest, "/nowhere/seed.iso", lost+`", "`+kept+`", "`+outside, 1)
+	s.present.Config = strings.Replace(lostVM, "/nowhere/seed.iso", lost+`", "`+kept+`", "`+outside, 1)
 	s.present.NoImages = true
 	s.expect(exitOK, "", "backup", "web1", nas)
 	s.expect(exitOK, "the disks are those of the backup", "restore", "web1", nas, "--yes", "--to", images)
@@ -67,7 +67,7 @@ func TestRestoreWritesLostCDBesideTheDisk(t *testing.T) {
 	seed, outside := filepath.Join(images, "seed.iso"), filepath.Join(t.TempDir(), "outside.iso")
 	describe := strings.NewReplacer("/nowhere/seed.iso", seed+`", "`+outside, "/old/a", filepath.Join(images, "web1.qcow2"))
 	s.backedUp.CDROMs = map[string][]byte{seed: []byte("old"), outside: []byte("old")}
-	s.backedUp.Config, s.present.Config = describe.Replace(lostGuest), describe.Replace(lostGuest)
+	s.backedUp.Config, s.present.Config = describe.Replace(lostVM), describe.Replace(lostVM)
 	s.present.NoImages = true
 	s.expect(exitOK, "", "backup", "web1", nas)
 	s.expect(exitOK, "the CD image "+outside+" is missing", "restore", "web1", nas, "--yes")

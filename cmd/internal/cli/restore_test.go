@@ -20,16 +20,16 @@ import (
 	"colod/internal/test/need"
 )
 
-const lostGuest = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1:7420"}, {"name": "y", "address": "203.0.113.2:7420"}],
+const lostVM = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1:7420"}, {"name": "y", "address": "203.0.113.2:7420"}],
 "network": {"bridge": "gone0", "tap": "web", "mac": "52:54:00:c0:ff:ee"}, "cdroms": ["/nowhere/seed.iso"],
 "vm": {"memory": "768M", "smp": 2, "qemu": "/opt/strange"},
 "disks": [{"path": "/old/a", "format": "raw", "size": "1M"}, {"path": "/old/b", "size": "1M"}]}`
 
-// offerGuest is the API of a host whose VM web1 has two disks with the content of a raw image.
+// offerVM is the API of a host whose VM web1 has two disks with the content of a raw image.
 // Its clock shows now.
-func offerGuest(t *testing.T, raw string, now time.Time) (socket string) {
+func offerVM(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
-	return offerDescribed(t, raw, now, lostGuest)
+	return offerDescribed(t, raw, now, lostVM)
 }
 
 func offerDescribed(t *testing.T, raw string, now time.Time, description string) (socket string) {
@@ -112,7 +112,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 		return execute(t.Context(), "", args, &said, &said), said.String()
 	}
 	const generationID = "43dc0cf8-809b-4adb-9bea-a9abb5f3d90e"
-	description := strings.Replace(lostGuest, `"smp": 2`, `"smp": 2, "args": ["-device", "vmgenid,guid=`+generationID+`"]`, 1)
+	description := strings.Replace(lostVM, `"smp": 2`, `"smp": 2, "args": ["-device", "vmgenid,guid=`+generationID+`"]`, 1)
 	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerDescribed(t, raw, time.Now(), description)); code != exitOK {
 		t.Fatal(said)
 	}
@@ -193,7 +193,7 @@ func TestRestoreBeside(t *testing.T) {
 		}
 		return said.String()
 	}
-	run("backup", "web1", backups, "--socket", offerGuest(t, raw, time.Now()))
+	run("backup", "web1", backups, "--socket", offerVM(t, raw, time.Now()))
 	restore := func(line, bridge string, keeps bool, says string) {
 		t.Helper()
 		args := strings.Fields(line)
@@ -232,7 +232,7 @@ func TestRestoreGuardsDescription(t *testing.T) {
 	in := func(name string) string { return filepath.Join(s.dir, name) }
 	restore := func(edits ...string) (int, string) {
 		var said bytes.Buffer
-		dir, socket := t.TempDir(), offerDescribed(t, raw, time.Now(), strings.NewReplacer(edits...).Replace(lostGuest))
+		dir, socket := t.TempDir(), offerDescribed(t, raw, time.Now(), strings.NewReplacer(edits...).Replace(lostVM))
 		if execute(t.Context(), "", []string{"backup", "web1", dir, "--no-check", "--socket", socket}, &said, &said) != exitOK {
 			t.Fatal(said.String())
 		}

@@ -22,7 +22,7 @@ import (
 
 func (c *cli) runCommand() *cobra.Command {
 	var path string
-	var withGuests bool
+	var withVMs bool
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run the daemon of this host",
@@ -53,7 +53,7 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 				return fmt.Errorf("find this program: %w", err)
 			}
 			d, err := coordinator.NewDaemon(coordinator.Options{
-				Config: cfg, Version: c.buildVersion(), Log: log, WithGuests: withGuests, Notify: systemd.Notify,
+				Config: cfg, Version: c.buildVersion(), Log: log, WithVMs: withVMs, Notify: systemd.Notify,
 				HostEnds: systemd.HostEnds, Heartbeats: []string{self, heartbeatProcess}, Program: self,
 			})
 			if err != nil {
@@ -63,7 +63,7 @@ restart it then (systemd: RestartPreventExitStatus=78).`,
 		},
 	}
 	cmd.Flags().StringVarP(&path, "config", "c", defaultConfig, "configuration file")
-	cmd.Flags().BoolVar(&withGuests, "with-guests", false, "when the daemon is stopped, shut down the VMs whose primary is here")
+	cmd.Flags().BoolVar(&withVMs, "with-guests", false, "when the daemon is stopped, shut down the VMs whose primary is here")
 	return cmd
 }
 

@@ -28,7 +28,7 @@ const (
 
 func (c *cli) trialCommand() *cobra.Command {
 	var opt trial.Options
-	var guest, report, memory string
+	var vm, report, memory string
 	var restart, remove bool
 	cmd := &cobra.Command{
 		Use:   "trial",
@@ -84,8 +84,8 @@ The exit status is 1 if it has found a serious problem.`,
 				opt.Restart = client.Restart
 			}
 			opt.Program = "/proc/self/exe"
-			opt.Kernel, opt.Initrd = filepath.Join(guest, trialKernel), filepath.Join(guest, trialInitrd)
-			if guest == "" {
+			opt.Kernel, opt.Initrd = filepath.Join(vm, trialKernel), filepath.Join(vm, trialInitrd)
+			if vm == "" {
 				img, remove, err := trialImage(ctx, opt.Say)
 				if err != nil {
 					return err
@@ -123,7 +123,7 @@ The exit status is 1 if it has found a serious problem.`,
 	f.DurationVar(&opt.Load, "load", 20*time.Second, "how long clients load the VM before its QEMU is killed")
 	f.StringVar(&memory, "memory", "", "memory that the VM fills, such as 8G, to measure the pause per GiB")
 	f.BoolVar(&restart, "restart-colod", false, "also restart colod on this host; its other VMs keep running, unprotected for some seconds")
-	f.StringVar(&guest, "guest", "", "directory with the VM's files, from colod trial image")
+	f.StringVar(&vm, "guest", "", "directory with the VM's files, from colod trial image")
 	f.StringVar(&report, "report", "", "write the report into NAME.txt and NAME.json (default: colod-trial-TIME in this directory)")
 	f.BoolVar(&remove, "remove", false, "only remove what an earlier trial has left")
 	cmd.AddCommand(c.trialImageCommand())

@@ -75,7 +75,7 @@ func simulate(apply func(a, b *simHost), lasts time.Duration) *simSite {
 			if h.Problem != "" { // its state is not known, so only the alert of the failed part is sent
 				continue
 			}
-			g := health.DescribeGuest(s.now, h.PairStatus, h.sample.Parts, views)
+			g := health.DescribeVM(s.now, h.PairStatus, h.sample.Parts, views)
 			// The entry that the host's narrator would have written.
 			entry := timeline.Entry{Order: 1, Time: situationStart, Host: h.Node, Level: timeline.Warning}
 			if len(h.Crashes) > 0 {
@@ -84,7 +84,7 @@ func simulate(apply func(a, b *simHost), lasts time.Duration) *simSite {
 				entry.Kind = timeline.Moved
 			}
 			g.Events = []timeline.Entry{entry}
-			for _, e := range cores[i].Step(s.now, []notify.Guest{g}) {
+			for _, e := range cores[i].Step(s.now, []notify.VM{g}) {
 				s.events[e.Event] = append(s.events[e.Event], h.Node)
 			}
 		}

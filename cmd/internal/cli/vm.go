@@ -180,7 +180,7 @@ With --keep-entry the VM stays in the list, and colod start --create starts it a
 				return err
 			}
 			if !keep {
-				return c.removeGuest(cmd.Context(), st, disks)
+				return c.removeVM(cmd.Context(), st, disks)
 			}
 			return c.showDeleted(st, file)
 		},

@@ -36,7 +36,7 @@ type Cadence struct {
 	Relaxed atomic.Bool
 
 	vmConfig      atomic.Pointer[config.Pair]
-	data          platform.GuestPath
+	data          platform.VMDataPath
 	mode          *mode.Controller
 	pace          *pace.Controller
 	waits         uint64 // frames that the data path had released at the last checkpoint
@@ -60,7 +60,7 @@ type Cadence struct {
 }
 
 // New returns a Cadence that begins in the configured mode.
-func New(p *config.Pair, data platform.GuestPath) *Cadence {
+func New(p *config.Pair, data platform.VMDataPath) *Cadence {
 	c := &Cadence{data: data, mode: mode.New(describeMode(p)), pace: pace.New(describePace(p))}
 	c.vmConfig.Store(p)
 	return c

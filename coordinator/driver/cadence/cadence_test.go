@@ -10,7 +10,7 @@ import (
 )
 
 type bufferedPath struct {
-	platform.GuestPath
+	platform.VMDataPath
 	buffered bool
 }
 

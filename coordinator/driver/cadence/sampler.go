@@ -33,11 +33,11 @@ const (
 	batchPages = 64
 
 	// The sampler wakes every sampleEvery, and works for sampleMost at most: 5 % of a processor. A
-	// VM that does not run changes nothing, so it also works for at most one part in guestPart of
+	// VM that does not run changes nothing, so it also works for at most one part in vmPart of
 	// QEMU's processor time.
 	sampleEvery = 40 * time.Millisecond
 	sampleMost  = 2 * time.Millisecond
-	guestPart   = 8
+	vmPart      = 8
 	// The sampler stops early when one part in calmPart of the samples in a row has shown nothing
 	// new. The order is random, so a load of 20 MiB escapes that in 3 of 1,000 tries, and only
 	// until the next look.
@@ -45,7 +45,7 @@ const (
 	// While QEMU uses less than restBudget of processor time in coarse.Rest, the sampler looks only
 	// that often. An alarm ends the wait as soon as QEMU has used restBudget, so a sudden load has
 	// done less work by then than it can do in sampleEvery. restBudget earns the credit of one look.
-	restBudget = sampleMost * guestPart
+	restBudget = sampleMost * vmPart
 )
 
 // Memory is the primary's main memory.
@@ -244,7 +244,7 @@ func (w *memoryWatch) run(ctx context.Context, m Memory, due func(number uint32)
 		now := m.CPUTime()
 		began := time.Now()
 		isIdle = float64(now-used)/float64(restBudget) < min(float64(began.Sub(looked))/float64(coarse.Rest), 1)
-		credit, used, looked = min(credit+(now-used)/guestPart, time.Second), now, began
+		credit, used, looked = min(credit+(now-used)/vmPart, time.Second), now, began
 		s.calm = 0
 		// This is one "look". It ends when all samples are read, when enough samples in a row have
 		// shown nothing new, or when its time is used up. credit is the time that the sampler may

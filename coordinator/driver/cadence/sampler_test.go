@@ -276,9 +276,9 @@ func TestSamplerRests(t *testing.T) {
 	}
 }
 
-// TestCalmGuestIsReadLess: a VM that rewrites the same pages costs a quarter of the reads, and a
+// TestCalmVMIsReadLess: a VM that rewrites the same pages costs a quarter of the reads, and a
 // load is still found at the next look.
-func TestCalmGuestIsReadLess(t *testing.T) {
+func TestCalmVMIsReadLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

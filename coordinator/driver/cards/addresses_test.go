@@ -24,7 +24,7 @@ import (
 func TestTakeoverMovesAllAddresses(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	host, guest := netnstest.New(t, "host"), netnstest.New(t, "guest")
+	host, vm := netnstest.New(t, "host"), netnstest.New(t, "guest")
 	host.Bridge("br0")
 	var sides [2]*Cards
 	for s := range sides {
@@ -38,7 +38,7 @@ func TestTakeoverMovesAllAddresses(t *testing.T) {
 			must.OK(t, sides[s].Remove())
 		})
 	}
-	netnstest.NewVM(host, guest, netnstest.VMConfig{Tap: "tap0", MAC: "52:54:00:00:00:01", Device: "eth0", Addrs: []string{"198.18.0.10/24"}})
+	netnstest.NewVM(host, vm, netnstest.VMConfig{Tap: "tap0", MAC: "52:54:00:00:00:01", Device: "eth0", Addrs: []string{"198.18.0.10/24"}})
 	awaitPort := func(mac, tap string, meanwhile func()) {
 		t.Helper()
 		for ; ; time.Sleep(20 * time.Millisecond) {
@@ -55,9 +55,9 @@ func TestTakeoverMovesAllAddresses(t *testing.T) {
 	}
 	sendFrom := func(mac string) {
 		hw, _ := net.ParseMAC(mac)
-		must.OK(t, guest.Netlink().LinkSetHardwareAddr(guest.Device("eth0"), hw))
+		must.OK(t, vm.Netlink().LinkSetHardwareAddr(vm.Device("eth0"), hw))
 		awaitPort(mac, "tap0", func() {
-			c, err := guest.Dial(ctx, "udp", "198.18.0.255:9") // a broadcast needs no ARP
+			c, err := vm.Dial(ctx, "udp", "198.18.0.255:9") // a broadcast needs no ARP
 			must.OK(t, err)
 			defer c.Close()
 			_, err = c.Write([]byte("here"))
@@ -68,7 +68,7 @@ func TestTakeoverMovesAllAddresses(t *testing.T) {
 	a, b := sides[0], sides[1]
 	must.OK(t, a.Data().RunUnprotected(ctx))
 	sendFrom(early)
-	must.OK(t, guest.Netlink().LinkSetHardwareAddr(guest.Device("eth0"), net.HardwareAddr{0x52, 0x54, 0, 0, 0, 1}))
+	must.OK(t, vm.Netlink().LinkSetHardwareAddr(vm.Device("eth0"), net.HardwareAddr{0x52, 0x54, 0, 0, 0, 1}))
 	la, lb := links(t)
 	must.OK(t, b.Each()[0].StartSecondary(ctx, lb, proxy.Session{TapFD: -1}))
 	must.OK(t, a.Each()[0].StartPrimary(ctx, la, proxy.Session{TapFD: -1}))

@@ -20,7 +20,7 @@ import (
 // checkpoint, is done on all of them.
 type Cards struct {
 	all   []*Network
-	data  platform.GuestPath
+	data  platform.VMDataPath
 	joint *joint // the same as data for a VM with several cards, and otherwise nil
 }
 
@@ -43,7 +43,7 @@ func NewCards(p platform.Platform, vm *config.Pair, log zerolog.Logger, events f
 }
 
 // Data returns the data paths of all cards, combined into one.
-func (c *Cards) Data() platform.GuestPath { return c.data }
+func (c *Cards) Data() platform.VMDataPath { return c.data }
 
 // Each returns the cards, in their order.
 func (c *Cards) Each() []*Network { return c.all }

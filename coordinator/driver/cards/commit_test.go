@@ -25,7 +25,7 @@ type model struct {
 	t                  *testing.T
 	r                  *rand.Rand
 	now                int64
-	primary, secondary modelGuest
+	primary, secondary modelVM
 	epoch              int // of the secondary
 	paths              []*modelPath
 	cards              *Cards
@@ -38,9 +38,9 @@ type model struct {
 	numbers []uint32
 }
 
-// modelGuest is one copy of the VM, with all that it has sent. After a checkpoint it has sent what
+// modelVM is one copy of the VM, with all that it has sent. After a checkpoint it has sent what
 // the primary had.
-type modelGuest struct {
+type modelVM struct {
 	state uint64
 	said  [modelCards][]sent
 }
@@ -50,7 +50,7 @@ type sent struct {
 	at    int64
 }
 
-func (g *modelGuest) run(now int64) (card int) {
+func (g *modelVM) run(now int64) (card int) {
 	g.state = (g.state + 1) * 0x9e3779b97f4a7c15
 	card = int(g.state >> 60 % modelCards)
 	g.said[card] = append(g.said[card], sent{g.state, now})

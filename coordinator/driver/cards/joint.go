@@ -116,9 +116,9 @@ func (j *joint) onAllCards(fn func(*Network) error) error {
 // unprotected, and Promote lets a secondary take over. The data path may have another role than the
 // caller thinks, such as when its link to the other host was never made. Then Speak tries the three
 // methods until one fits the role.
-func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestPath, context.Context) error) error {
+func Speak(ctx context.Context, d platform.VMDataPath, first func(platform.VMDataPath, context.Context) error) error {
 	err := first(d, ctx)
-	for _, other := range []func(platform.GuestPath, context.Context) error{platform.GuestPath.BecomeUnprotected, platform.GuestPath.Promote, platform.GuestPath.RunUnprotected} {
+	for _, other := range []func(platform.VMDataPath, context.Context) error{platform.VMDataPath.BecomeUnprotected, platform.VMDataPath.Promote, platform.VMDataPath.RunUnprotected} {
 		if !errors.Is(err, proxy.ErrRole) {
 			break
 		}
@@ -131,15 +131,15 @@ func Speak(ctx context.Context, d platform.GuestPath, first func(platform.GuestP
 // protection ends while it is being set up, some cards have had no link yet.
 
 func (j *joint) RunUnprotected(ctx context.Context) error {
-	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.RunUnprotected) })
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.VMDataPath.RunUnprotected) })
 }
 
 func (j *joint) BecomeUnprotected(ctx context.Context) error {
-	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.BecomeUnprotected) })
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.VMDataPath.BecomeUnprotected) })
 }
 
 func (j *joint) Promote(ctx context.Context) error {
-	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.GuestPath.Promote) })
+	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.VMDataPath.Promote) })
 }
 
 func (j *joint) Mute(ctx context.Context) error {
@@ -292,4 +292,4 @@ func (j *joint) Stats() proxy.Stats {
 	return Sum(all)
 }
 
-var _ platform.GuestPath = (*joint)(nil)
+var _ platform.VMDataPath = (*joint)(nil)

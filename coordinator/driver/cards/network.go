@@ -438,4 +438,4 @@ func (w *Network) Remove() error {
 	return w.path.Remove()
 }
 
-var _ platform.GuestPath = (*Network)(nil)
+var _ platform.VMDataPath = (*Network)(nil)

@@ -109,7 +109,7 @@ func TestTakeoverOfTwoCards(t *testing.T) {
 	client, host := netnstest.New(t, "client"), netnstest.New(t, "host")
 	type side struct {
 		cards *Cards
-		guest *netnstest.NS
+		vm    *netnstest.NS
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -142,14 +142,14 @@ func TestTakeoverOfTwoCards(t *testing.T) {
 		})
 		for i, n := range cfg.Networks {
 			device := fmt.Sprint("eth", i)
-			netnstest.NewVM(host, side.guest, netnstest.VMConfig{Tap: n.Tap, MAC: n.MAC, Device: device, Addrs: []string{fmt.Sprintf("198.18.%d.10/24", i)}})
+			netnstest.NewVM(host, side.vm, netnstest.VMConfig{Tap: n.Tap, MAC: n.MAC, Device: device, Addrs: []string{fmt.Sprintf("198.18.%d.10/24", i)}})
 			// A copy of the VM that asks for the client's address does so when its own clock says
 			// so.
-			must(side.guest.Netlink().NeighSet(&netlink.Neigh{
-				LinkIndex: side.guest.Device(device).Attrs().Index, State: netlink.NUD_PERMANENT,
+			must(side.vm.Netlink().NeighSet(&netlink.Neigh{
+				LinkIndex: side.vm.Device(device).Attrs().Index, State: netlink.NUD_PERMANENT,
 				IP: net.ParseIP(fmt.Sprintf("198.18.%d.1", i)), HardwareAddr: client.Device(device).Attrs().HardwareAddr,
 			}))
-			serve(side.guest.Listen(fmt.Sprintf("198.18.%d.10:80", i)), i)
+			serve(side.vm.Listen(fmt.Sprintf("198.18.%d.10:80", i)), i)
 		}
 		sides[s] = side
 	}

@@ -248,7 +248,7 @@ func TestFailedWriteMovesTheVM(t *testing.T) {
 	defer end()
 	p.session, p.qemu = s, &platform.Running{ID: p.protect(t)}
 	k.fault(p.machine, p.qemu, disk.Fault{Where: disk.Local, Write: true, Text: "No space left on device"})
-	k.fault(p.machine, p.qemu, disk.Fault{Where: disk.Guest, Write: true, Text: "Input/output error"})
+	k.fault(p.machine, p.qemu, disk.Fault{Where: disk.InVM, Write: true, Text: "Input/output error"})
 	p.machine.Step(pair.VMStopped{QEMU: p.qemu.ID})
 	for _, ev := range p.posted {
 		for _, action := range p.machine.Step(ev) {

@@ -20,7 +20,7 @@ import (
 // A fault is in one of three places (disk.Where):
 //   - Local: the image on this host has failed a request.
 //   - Remote: the other host's image has, or the connection to it.
-//   - Guest: the error has reached the VM's disk device, and QEMU has paused the VM.
+//   - InVM: the error has reached the VM's disk device, and QEMU has paused the VM.
 //
 // The field Stopped of a kept fault is the text that explains such a pause, and "" while the VM
 // runs.
@@ -88,7 +88,7 @@ const statusIOError = "io-error"
 func (k *Disks) Found(qemu *platform.Running, status string) {
 	if k != nil && status == statusIOError {
 		k.Loop(func(m *pair.Machine) {
-			k.fault(m, qemu, disk.Fault{Where: disk.Guest, Disk: -1, Text: "found as an earlier colod left it"})
+			k.fault(m, qemu, disk.Fault{Where: disk.InVM, Disk: -1, Text: "found as an earlier colod left it"})
 		})
 	}
 }
@@ -177,7 +177,7 @@ func notReplicated(err error) string { return "the disks are no longer replicate
 // isStale reports whether a fault says nothing about the disks as they are now.
 func (k *Disks) isStale(s *Session, f disk.Fault) bool {
 	switch f.Where {
-	case disk.Guest:
+	case disk.InVM:
 		// If the activity log or the copy in this QEMU has ended with an earlier colod (orphaned),
 		// writes fail although no disk has. AfterFree resumes the VM.
 		return k.orphaned.Load()
@@ -212,7 +212,7 @@ func (k *Disks) fault(m *pair.Machine, qemu *platform.Running, f disk.Fault) {
 		return
 	}
 	// The pause follows from a fault of the same disk's image here, which QEMU has just reported.
-	hasCause := f.Where == disk.Guest && f.Disk == k.cause.Disk && f.At.Sub(k.cause.At).Abs() < calmAfter
+	hasCause := f.Where == disk.InVM && f.Disk == k.cause.Disk && f.At.Sub(k.cause.At).Abs() < calmAfter
 	if f.Where == disk.Local {
 		k.cause = f
 	} else if hasCause {
@@ -220,7 +220,7 @@ func (k *Disks) fault(m *pair.Machine, qemu *platform.Running, f disk.Fault) {
 		f.Text = cmp.Or(k.cause.Text, f.Text)
 	}
 	pauseText := ""
-	if f.Where == disk.Guest && m.Role() != pair.Secondary {
+	if f.Where == disk.InVM && m.Role() != pair.Secondary {
 		pauseText = k.explainPause()
 	}
 	previous := k.last.Load()

@@ -66,7 +66,7 @@ type memoryFile struct {
 // openMemory creates the file for the VM's memory. It fails if the memory cannot be saved, or if
 // there is no room for it.
 func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, error) {
-	guest, err := r.Guest()
+	vm, err := r.DescribeVM()
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (r *Requests) openMemory(ctx context.Context, s *disk.Saved) (*memoryFile, 
 	if err != nil {
 		return nil, err
 	}
-	s.Memory.Guest = guest
+	s.Memory.VM = vm
 	return &memoryFile{File: f, of: s.Memory}, nil
 }
 
@@ -128,7 +128,7 @@ func (f *memoryFile) complete(tell func(api.SnapshotProgress)) error {
 
 // GoesOn returns the saved memory from which the VM resumes if it is started now: the VM's
 // description, and the file. It returns nil if the VM boots. It is called once for each start.
-func (k *Disks) GoesOn() (guest json.RawMessage, file string) {
+func (k *Disks) GoesOn() (vm json.RawMessage, file string) {
 	if !k.Replicates() {
 		return nil, ""
 	}
@@ -139,7 +139,7 @@ func (k *Disks) GoesOn() (guest json.RawMessage, file string) {
 	if s == nil {
 		return nil, ""
 	}
-	return s.Memory.Guest, file
+	return s.Memory.VM, file
 }
 
 // Boots notes why the VM boots, although it was to resume from the memory of a snapshot.

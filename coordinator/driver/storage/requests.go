@@ -71,10 +71,10 @@ type RequestOptions struct {
 	StoreWish func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error
 	ReadWish  func() restart.Progress
 	Backups   Backups
-	// Guest describes the QEMU that runs here, for a later QEMU that is to resume from its memory.
+	// DescribeVM describes the QEMU that runs here, for a later QEMU that is to resume from its memory.
 	// Fits returns why no QEMU on this host can resume from memory with that description.
-	Guest func() (json.RawMessage, error)
-	Fits  func(guest json.RawMessage) error
+	DescribeVM func() (json.RawMessage, error)
+	Fits       func(vm json.RawMessage) error
 }
 
 // Backups read what the disks of a running VM hold at one moment.

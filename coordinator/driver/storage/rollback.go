@@ -73,7 +73,7 @@ func (r *Requests) Rollback(ctx context.Context, name string, req api.RollbackRe
 	if to.Memory != nil && req.Boot {
 		to.Memory = nil
 	} else if to.Memory != nil {
-		if err := r.Fits(to.Memory.Guest); err != nil {
+		if err := r.Fits(to.Memory.VM); err != nil {
 			return nil, fmt.Errorf("the VM cannot resume from the memory of snapshot %s: %w; --boot starts it from the disks of the snapshot", name, err)
 		}
 	}

@@ -365,13 +365,13 @@ func TestBetterImagesOutlastTheCopy(t *testing.T) {
 	}
 }
 
-func TestStoppedGuestIsRetriedBeforeTheNextCopy(t *testing.T) {
+func TestStoppedVMIsRetriedBeforeTheNextCopy(t *testing.T) {
 	n := newTrailHost(t)
 	qemu := n.launch(t, "[]", func(qmptest.Command) {})
 	retried := false
 	n.Go = func(fn func()) { fn() }
 	n.Turns = func(time.Duration, func(platform.Turn)) error { retried = true; return nil }
-	n.note(qemu, disk.Fault{Where: disk.Guest}, "paused")
+	n.note(qemu, disk.Fault{Where: disk.InVM}, "paused")
 	n.AfterFree(platform.Turn{QEMU: qemu})
 	if !retried {
 		t.Error("the guest stays paused")
@@ -398,7 +398,7 @@ func TestMemoryIsNotSavedDuringTheCommit(t *testing.T) {
 		}
 	})
 	n.QEMU = func() *platform.Running { return qemu }
-	r := &Requests{Disks: n.Disks, Guest: func() (json.RawMessage, error) { return nil, nil }}
+	r := &Requests{Disks: n.Disks, DescribeVM: func() (json.RawMessage, error) { return nil, nil }}
 	if _, err := r.openMemory(ctx, &disk.Saved{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("it has not waited: %v", err)
 	}

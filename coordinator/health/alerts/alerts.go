@@ -59,7 +59,7 @@ type labels map[string]string
 type Finding struct {
 	*Condition
 	Key                   string // stays the same while the condition lasts
-	Guest                 string // the VM's name; "" if the finding concerns the host
+	VM                    string // the VM's name; "" if the finding concerns the host
 	Title, Reason, Advice string
 	// Quiet means that another message reports the same fault. The finding is not over, though.
 	Quiet bool
@@ -118,7 +118,7 @@ func find(v *view, wanted func(*Condition) bool) (all []Finding) {
 		}
 		for _, m := range c.Find(v) {
 			all = append(all, Finding{
-				Condition: c, Key: m.key(c), Guest: m.labels["pair"], Quiet: m.quiet,
+				Condition: c, Key: m.key(c), VM: m.labels["pair"], Quiet: m.quiet,
 				Title: m.fill(cmp.Or(c.Title, c.Summary), s.Host), Reason: m.reason, Advice: m.fill(cmp.Or(c.Advice, c.Description), s.Host),
 			})
 		}

@@ -31,7 +31,7 @@ import (
 type Alert struct {
 	Name     string    `json:"alert"` // as in Prometheus, such as ColodArbiterNotReady
 	Severity string    `json:"severity"`
-	Guest    string    `json:"guest,omitempty"` // the VM; absent if the alert concerns the host
+	VM       string    `json:"guest,omitempty"` // the VM; absent if the alert concerns the host
 	Title    string    `json:"title"`
 	Reason   string    `json:"reason,omitempty"`
 	Advice   string    `json:"advice,omitempty"`
@@ -90,7 +90,7 @@ func (t *alertTracker) step(now time.Time, findings []alerts.Finding) (due []Ale
 		}
 		present[f.Key], a.absent = true, time.Time{}
 		a.present.step(now, !f.Quiet, min(calm, t.after))
-		next := Alert{Name: f.Name, Severity: f.Severity, Guest: f.Guest, Title: f.Title, Reason: f.Reason, Advice: f.Advice, Since: a.present.since}
+		next := Alert{Name: f.Name, Severity: f.Severity, VM: f.VM, Title: f.Title, Reason: f.Reason, Advice: f.Advice, Since: a.present.since}
 		switch recent := now.Sub(a.Sent) < remindAfter; {
 		case f.Quiet:
 			continue
@@ -135,7 +135,7 @@ func (t *alertTracker) resolve(now time.Time, key string) []Alert {
 	if now.Sub(a.absent) < backOff(calm, t.after, a.Often) || restored && now.Sub(t.started) < settle {
 		return nil
 	}
-	over := Alert{Name: a.Open.Name, Severity: a.Open.Severity, Guest: a.Open.Guest, Title: a.Open.Title, Since: a.absent, Resolved: true}
+	over := Alert{Name: a.Open.Name, Severity: a.Open.Severity, VM: a.Open.VM, Title: a.Open.Title, Since: a.absent, Resolved: true}
 	a.Open, a.Sent = nil, now
 	if a.Once {
 		return nil

@@ -38,8 +38,8 @@ func (c Condition) harm() int {
 	return 0
 }
 
-// Guest is a VM as this host sees it at one moment.
-type Guest struct {
+// VM is a VM as this host sees it at one moment.
+type VM struct {
 	Name      string
 	Condition Condition
 	Primary   string // the host that runs the VM, or ran it last
@@ -69,7 +69,7 @@ const (
 type Event struct {
 	// Event is taken_over, crashed, unprotected, damaged, not_served, protected or shut_down.
 	Event     string    `json:"event"`
-	Guest     string    `json:"guest"`
+	VM        string    `json:"guest"`
 	Host      string    `json:"node"`           // the host that runs the VM, or ran it last
 	From      string    `json:"from,omitempty"` // the host that ran the VM before a takeover
 	Condition Condition `json:"condition"`      // now
@@ -98,9 +98,9 @@ const (
 type Core struct {
 	// after is how long a VM may be unprotected before a message is sent. It also caps the other
 	// waits.
-	after  time.Duration
-	guests map[string]*watched
-	read   bookmarks
+	after time.Duration
+	vms   map[string]*watched
+	read  bookmarks
 }
 
 // bookmarks say which entries of the timeline need no message any more.
@@ -124,7 +124,7 @@ type watched struct {
 
 // isUnsureOfOutage reports whether a VM is not served, and people may believe that it is. The last
 // known message says that it is not, but that may have been about an earlier outage.
-func (w *watched) isUnsureOfOutage(g *Guest) bool {
+func (w *watched) isUnsureOfOutage(g *VM) bool {
 	return !w.isToldCertain && g.Condition == NotServed && w.told.Condition == NotServed
 }
 
@@ -152,15 +152,15 @@ func setIfZero(t *time.Time, now time.Time) {
 
 // NewCore returns a Core that continues from the messages of an earlier one (told).
 func NewCore(after time.Duration, told map[string]Told) *Core {
-	c := &Core{after: after, guests: map[string]*watched{}, read: bookmarks{Orders: map[string]int64{}}}
+	c := &Core{after: after, vms: map[string]*watched{}, read: bookmarks{Orders: map[string]int64{}}}
 	c.Heard(told)
 	return c
 }
 
 // Told returns what the last message said about each VM.
 func (c *Core) Told() map[string]Told {
-	all := make(map[string]Told, len(c.guests))
-	for name, w := range c.guests {
+	all := make(map[string]Told, len(c.vms))
+	for name, w := range c.vms {
 		all[name] = w.told
 	}
 	return all
@@ -169,8 +169,8 @@ func (c *Core) Told() map[string]Told {
 // Heard merges what another host has reported to people. For each VM the latest message counts.
 func (c *Core) Heard(told map[string]Told) {
 	for name, t := range told {
-		if w := c.guests[name]; w == nil {
-			c.guests[name] = &watched{told: t}
+		if w := c.vms[name]; w == nil {
+			c.vms[name] = &watched{told: t}
 		} else if t.At.After(w.told.At) {
 			w.told = t
 		}
@@ -179,22 +179,22 @@ func (c *Core) Heard(told map[string]Told) {
 
 // Forget makes the next Heard replace this host's last message about a VM, however old the other
 // host's message is.
-func (c *Core) Forget(guest string) {
-	if w := c.guests[guest]; w != nil {
+func (c *Core) Forget(vm string) {
+	if w := c.vms[vm]; w != nil {
 		w.told.At = time.Time{}
 	}
 }
 
 // Step takes the current state of the VMs, and returns the events that are due; usually none. The
 // events of one Step belong in one message.
-func (c *Core) Step(now time.Time, guests []Guest) []Event {
-	if !c.observe(now, guests) {
+func (c *Core) Step(now time.Time, vms []VM) []Event {
+	if !c.observe(now, vms) {
 		return nil
 	}
 	var events []Event
-	for i := range guests {
-		if g := &guests[i]; c.due(now, g, c.guests[g.Name], holdMoved/2) {
-			events = append(events, c.tell(now, g, c.guests[g.Name]))
+	for i := range vms {
+		if g := &vms[i]; c.due(now, g, c.vms[g.Name], holdMoved/2) {
+			events = append(events, c.tell(now, g, c.vms[g.Name]))
 		}
 	}
 	return events
@@ -202,13 +202,13 @@ func (c *Core) Step(now time.Time, guests []Guest) []Event {
 
 // observe notes the current state of the VMs, and reports whether a Step at the same time would
 // return events.
-func (c *Core) observe(now time.Time, guests []Guest) (due bool) {
-	for i := range guests {
-		g := &guests[i]
-		w := c.guests[g.Name]
+func (c *Core) observe(now time.Time, vms []VM) (due bool) {
+	for i := range vms {
+		g := &vms[i]
+		w := c.vms[g.Name]
 		if w == nil {
 			w = &watched{told: Told{Condition: Protected}}
-			c.guests[g.Name] = w
+			c.vms[g.Name] = w
 		}
 		c.trackCondition(now, g, w)
 		due = due || c.due(now, g, w, 0)
@@ -217,7 +217,7 @@ func (c *Core) observe(now time.Time, guests []Guest) (due bool) {
 }
 
 // trackCondition notes since when a VM is in a bad condition, or in a better one than was reported.
-func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
+func (c *Core) trackCondition(now time.Time, g *VM, w *watched) {
 	harm := g.Condition.harm()
 	for h := 1; h < len(w.bad); h++ {
 		w.bad[h].step(now, harm >= h, min(calm, c.after))
@@ -234,7 +234,7 @@ func (c *Core) trackCondition(now time.Time, g *Guest, w *watched) {
 
 // findNews returns the moves and ended outages of a VM that no message has reported yet. They are
 // held back while the VM is not served. A move is left out if the VM has moved on since.
-func (c *Core) findNews(now time.Time, g *Guest) (news []timeline.Entry) {
+func (c *Core) findNews(now time.Time, g *VM) (news []timeline.Entry) {
 	for i := range g.Events {
 		e := &g.Events[i]
 		isNew := e.Order > c.read.Orders[g.Name] && !e.Time.Before(c.read.Since) && now.Sub(e.Time) < remindAfter
@@ -246,7 +246,7 @@ func (c *Core) findNews(now time.Time, g *Guest) (news []timeline.Entry) {
 }
 
 // due reports whether a message about a VM is due, or will be within the time early.
-func (c *Core) due(now time.Time, g *Guest, w *watched, early time.Duration) bool {
+func (c *Core) due(now time.Time, g *VM, w *watched, early time.Duration) bool {
 	lasts := func(since time.Time, hold time.Duration) bool {
 		hold = min(hold, c.after)
 		return now.Sub(since).Abs() >= hold-min(early, hold/2)
@@ -291,12 +291,12 @@ func backOff(first, after time.Duration, often int) time.Duration {
 }
 
 // tell makes the event for a VM whose message is due, and remembers it as reported.
-func (c *Core) tell(now time.Time, g *Guest, w *watched) Event {
+func (c *Core) tell(now time.Time, g *VM, w *watched) Event {
 	harm, told := g.Condition.harm(), w.told.Condition.harm()
 	if w.isUnsureOfOutage(g) {
 		told = 0 // it is reported as a new outage
 	}
-	e := Event{Event: string(g.Condition), Guest: g.Name, Host: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
+	e := Event{Event: string(g.Condition), VM: g.Name, Host: g.Primary, Condition: g.Condition, Reason: g.Reason, Since: now}
 	news := c.findNews(now, g)
 	switch {
 	case news != nil:

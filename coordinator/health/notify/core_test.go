@@ -13,14 +13,14 @@ import (
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // happen adds an entry that the VM's primary has written.
-func happen(g *Guest, now time.Time, kind timeline.Kind, cause timeline.Cause) {
+func happen(g *VM, now time.Time, kind timeline.Kind, cause timeline.Cause) {
 	e := timeline.Describe(timeline.Fact{Kind: kind, VM: g.Name, Host: g.Primary, Cause: cause})
 	e.Host, e.Time, e.Order = g.Primary, now, now.UnixMicro()
 	g.Events = append(g.Events, e)
 }
 
 // become changes a VM, and adds the move that this takes.
-func become(g *Guest, now time.Time, primary string, c Condition) {
+func become(g *VM, now time.Time, primary string, c Condition) {
 	moves := g.Primary != primary && g.Condition != ShutDown
 	if g.Primary, g.Condition = primary, c; moves {
 		happen(g, now, timeline.Moved, timeline.HostLost)
@@ -33,7 +33,7 @@ func become(g *Guest, now time.Time, primary string, c Condition) {
 func story(t *testing.T, c *Core, now *time.Time, text string) string {
 	t.Helper()
 	var told []string
-	g := Guest{Name: "g", Primary: text[:1], Ours: true}
+	g := VM{Name: "g", Primary: text[:1], Ours: true}
 	for part := range strings.SplitSeq(text, ", ") {
 		var what string
 		var seconds int
@@ -50,7 +50,7 @@ func story(t *testing.T, c *Core, now *time.Time, text string) string {
 		}
 		for range seconds {
 			*now = now.Add(time.Second)
-			for _, e := range c.Step(*now, []Guest{g}) {
+			for _, e := range c.Step(*now, []VM{g}) {
 				text := fmt.Sprintf("%d %s %s", int(now.Sub(start).Seconds()), e.Event, e.Host)
 				if e.Reminder {
 					text += " still"
@@ -104,9 +104,9 @@ func TestStories(t *testing.T) {
 func TestJoined(t *testing.T) {
 	c, now := NewCore(5*time.Minute, nil), start
 	var steps [][]Event
-	var all []Guest
+	var all []VM
 	for i := range 10 {
-		all = append(all, Guest{Name: fmt.Sprint("g", i), Primary: "a", Condition: Protected, Ours: true})
+		all = append(all, VM{Name: fmt.Sprint("g", i), Primary: "a", Condition: Protected, Ours: true})
 	}
 	for s := range 600 {
 		now = now.Add(time.Second)
@@ -132,13 +132,13 @@ func TestFlapping(t *testing.T) {
 	for seed := range uint64(40) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		c, now := NewCore(5*time.Minute, nil), start
-		g := Guest{Name: "g", Primary: "a", Condition: Protected, Ours: true}
+		g := VM{Name: "g", Primary: "a", Condition: Protected, Ours: true}
 		last := Event{Host: "a", Condition: Protected}
 		longest := 1 + r.IntN(1<<r.IntN(13)) // seconds between two changes
 		step := func(seconds int) (n int) {
 			for range seconds {
 				now = now.Add(time.Second)
-				for _, e := range c.Step(now, []Guest{g}) {
+				for _, e := range c.Step(now, []VM{g}) {
 					last = e
 					n++
 				}
@@ -168,7 +168,7 @@ func TestSeveralHosts(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour, -time.Hour} {
 		a, b := NewCore(5*time.Minute, nil), NewCore(5*time.Minute, nil)
 		now, told := start, []string{}
-		play := func(seconds int, g Guest, byA, byB, linked bool) {
+		play := func(seconds int, g VM, byA, byB, linked bool) {
 			for i := range seconds {
 				now = now.Add(time.Second)
 				moved := time.Duration(i) * time.Second // ago
@@ -182,7 +182,7 @@ func TestSeveralHosts(t *testing.T) {
 					if g.Ours = n.ours; n.name == "b" && g.Primary == "b" {
 						happen(&g, now.Add(n.ahead-moved), timeline.Moved, timeline.HostLost)
 					}
-					for _, e := range n.c.Step(now.Add(n.ahead), []Guest{g}) {
+					for _, e := range n.c.Step(now.Add(n.ahead), []VM{g}) {
 						told = append(told, n.name+" "+e.Event)
 					}
 				}
@@ -192,7 +192,7 @@ func TestSeveralHosts(t *testing.T) {
 				}
 			}
 		}
-		g := func(primary string, c Condition) Guest { return Guest{Name: "g", Primary: primary, Condition: c} }
+		g := func(primary string, c Condition) VM { return VM{Name: "g", Primary: primary, Condition: c} }
 		play(60, g("a", Protected), true, false, true)
 		play(600, g("a", Unprotected), true, false, true)  // b's disk is full
 		play(100, g("a", NotServed), false, true, false)   // a dies
@@ -216,7 +216,7 @@ func TestOutageAfterUnheardEnd(t *testing.T) {
 	watch := func(a *host, seconds int, c Condition, ours bool) (events []Event) {
 		for range seconds {
 			a.now = a.now.Add(time.Second)
-			events = append(events, a.core.Step(a.now, []Guest{{Name: "g", Primary: "b", Condition: c, Ours: ours}})...)
+			events = append(events, a.core.Step(a.now, []VM{{Name: "g", Primary: "b", Condition: c, Ours: ours}})...)
 		}
 		return events
 	}

@@ -36,7 +36,7 @@ func strictly(session string) string {
 func TestStrictMailServer(t *testing.T) {
 	s := &notifytest.MailServer{Mood: strictly}
 	listen(t, s)
-	m := write("a", start, slices.Repeat([]Event{{Event: TakenOver, Guest: strings.Repeat("ü", 90)}}, 3))
+	m := write("a", start, slices.Repeat([]Event{{Event: TakenOver, VM: strings.Repeat("ü", 90)}}, 3))
 	for _, c := range []struct{ hostname, host, helo, want string }{
 		{"pve1.example.org", "pve1", "", "EHLO pve1.example.org\r\nMAIL FROM:<colod@pve1.example.org>"},
 		{"without-domain", "a.example.org", "", "EHLO a.example.org\r\nMAIL FROM:<colod@a.example.org>"},

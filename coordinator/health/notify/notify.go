@@ -47,7 +47,7 @@ type Options struct {
 	Host     string
 	StateDir string
 	Log      zerolog.Logger
-	Look     func() []Guest // returns the state of all VMs; may take long
+	Look     func() []VM // returns the state of all VMs; may take long
 	// Snapshot returns the host's latest metrics, from which alerts are derived. It may be nil, or
 	// return nil.
 	Snapshot func() *metrics.Snapshot
@@ -131,7 +131,7 @@ func Start(o Options) *Notifier {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	var changing sync.WaitGroup
-	changing.Go(func() { everySecond(ctx, n.checkGuests) })
+	changing.Go(func() { everySecond(ctx, n.checkVMs) })
 	if o.Snapshot != nil { // its own goroutine, because Look may wait for the witness
 		changing.Go(func() { everySecond(ctx, n.checkAlerts) })
 	}
@@ -165,7 +165,7 @@ func (n *Notifier) Told() map[string]Told {
 	for i := range n.waiting {
 		if m := &n.waiting[i]; n.unread(m) {
 			for _, e := range m.Message.Events {
-				delete(told, e.Guest)
+				delete(told, e.VM)
 			}
 		}
 	}
@@ -192,15 +192,15 @@ func everySecond(ctx context.Context, check func(context.Context)) {
 	}
 }
 
-// checkGuests queues the message that is due, with the verdicts of its VMs.
-func (n *Notifier) checkGuests(ctx context.Context) {
-	guests, now := n.opt.Look(), time.Now()
+// checkVMs queues the message that is due, with the verdicts of its VMs.
+func (n *Notifier) checkVMs(ctx context.Context) {
+	vms, now := n.opt.Look(), time.Now()
 	if ctx.Err() != nil {
 		return
 	}
 	n.mu.Lock()
-	n.retractOutages(guests)
-	isDue := n.core.observe(now, guests)
+	n.retractOutages(vms)
+	isDue := n.core.observe(now, vms)
 	n.mu.Unlock()
 	if !isDue {
 		return
@@ -211,9 +211,9 @@ func (n *Notifier) checkGuests(ctx context.Context) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	events := n.core.Step(now, guests)
+	events := n.core.Step(now, vms)
 	for i := range events {
-		if j := slices.IndexFunc(judged, func(st api.PairStatus) bool { return st.Pair == events[i].Guest }); j >= 0 {
+		if j := slices.IndexFunc(judged, func(st api.PairStatus) bool { return st.Pair == events[i].VM }); j >= 0 {
 			events[i].Verdict = judged[j].Verdict
 		}
 	}
@@ -229,7 +229,7 @@ func (n *Notifier) checkAlerts(context.Context) {
 		return
 	}
 	findings := slices.DeleteFunc(n.finder.Evaluate(now, snapshot), func(f alerts.Finding) bool {
-		return n.opt.IsTrial != nil && n.opt.IsTrial(f.Guest) || slices.Contains(n.opt.Config.Ignore, f.Name)
+		return n.opt.IsTrial != nil && n.opt.IsTrial(f.VM) || slices.Contains(n.opt.Config.Ignore, f.Name)
 	})
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -241,15 +241,15 @@ func (n *Notifier) checkAlerts(context.Context) {
 // retractOutages removes unsent "not served" events from the queue if another host does serve the
 // VM. This host was then cut off, also from its receivers, and the other host has reported what
 // happened. The caller holds the lock.
-func (n *Notifier) retractOutages(guests []Guest) {
-	for _, g := range guests {
+func (n *Notifier) retractOutages(vms []VM) {
+	for _, g := range vms {
 		// Skip a VM whose condition this host reports, or that is still not served.
 		if g.Ours || g.Condition.harm() == NotServed.harm() {
 			continue
 		}
 		for i := range n.waiting {
 			m := &n.waiting[i]
-			right := slices.DeleteFunc(slices.Clone(m.Message.Events), func(e Event) bool { return e.Guest == g.Name && e.Condition == NotServed })
+			right := slices.DeleteFunc(slices.Clone(m.Message.Events), func(e Event) bool { return e.VM == g.Name && e.Condition == NotServed })
 			if !n.unread(m) || len(right) == len(m.Message.Events) {
 				continue
 			}

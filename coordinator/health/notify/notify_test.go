@@ -42,7 +42,7 @@ func TestHeadings(t *testing.T) {
 
 func TestTakeoverNamesTheFormerHost(t *testing.T) {
 	for from, want := range map[string]string{"a": "host a", "": "another host"} {
-		text := write("b", time.Time{}, []Event{{Event: TakenOver, Guest: "web1", Host: "b", From: from}}).Text
+		text := write("b", time.Time{}, []Event{{Event: TakenOver, VM: "web1", Host: "b", From: from}}).Text
 		if !strings.Contains(text, "ran on "+want+".") || strings.Contains(text, "host "+want) {
 			t.Errorf("from %q: %s", from, text)
 		}
@@ -80,13 +80,13 @@ func eventually(t *testing.T, what string, cond func() bool) {
 // look at the VMs do not wait for it.
 func TestKept(t *testing.T) {
 	dir := t.TempDir()
-	g := atomic.Pointer[Guest]{}
-	g.Store(&Guest{Name: "g", Condition: Unprotected, Primary: "a", Ours: true})
+	g := atomic.Pointer[VM]{}
+	g.Store(&VM{Name: "g", Condition: Unprotected, Primary: "a", Ours: true})
 	out := &log{}
 	start := func(mail config.Mail) *Notifier {
 		return Start(Options{
 			Config: &config.Notify{After: config.Duration(time.Second), Mail: mail, Command: []string{"sh", "-c", `echo "$COLOD_SUBJECT" >>"$0"`, dir + "/out"}},
-			Host:   "a", StateDir: dir, Log: zerolog.New(out), Look: func() []Guest { return []Guest{*g.Load()} },
+			Host:   "a", StateDir: dir, Log: zerolog.New(out), Look: func() []VM { return []VM{*g.Load()} },
 		})
 	}
 	lines := func() int {
@@ -113,7 +113,7 @@ func TestKept(t *testing.T) {
 	if got := <-s.Got; !strings.Contains(got, "Subject: colod: g is unprotected") {
 		t.Errorf("after the restart: %s", got)
 	}
-	g.Store(&Guest{Name: "g", Condition: Protected, Primary: "a", Ours: true})
+	g.Store(&VM{Name: "g", Condition: Protected, Primary: "a", Ours: true})
 	if got := <-s.Got; !strings.Contains(got, "Subject: colod: g is protected again") {
 		t.Errorf("the next mail: %s", got)
 	}
@@ -134,7 +134,7 @@ func TestKept(t *testing.T) {
 // file without bookmarks. What happens later is sent once, also if colod is not running at its time.
 func TestEachEventOnce(t *testing.T) {
 	for _, earlier := range []any{nil, map[string]any{"told": map[string]any{"g": map[string]any{"condition": Protected, "primary": "b"}}}} {
-		dir, g := t.TempDir(), Guest{Name: "g", Condition: Protected, Primary: "a", Ours: true}
+		dir, g := t.TempDir(), VM{Name: "g", Condition: Protected, Primary: "a", Ours: true}
 		if earlier != nil {
 			must.OK(t, statefile.Write(dir+"/notify", fileKind, earlier))
 		}
@@ -143,7 +143,7 @@ func TestEachEventOnce(t *testing.T) {
 			var looks atomic.Int32
 			n := Start(Options{
 				Config: &config.Notify{After: config.Duration(time.Nanosecond), Command: []string{"false"}},
-				Host:   "a", StateDir: dir, Log: zerolog.Nop(), Look: func() []Guest { looks.Add(1); return []Guest{g} },
+				Host:   "a", StateDir: dir, Log: zerolog.Nop(), Look: func() []VM { looks.Add(1); return []VM{g} },
 			})
 			eventually(t, "a second look", func() bool { return looks.Load() > 1 })
 			n.Close()
@@ -170,7 +170,7 @@ func TestCloseWithinAnAttempt(t *testing.T) {
 	o := Options{
 		Config: &config.Notify{After: config.Duration(time.Second), Command: []string{"sh", "-c", `echo >"$0"; sleep 0.1`, dir + "/receiver"}},
 		Host:   "a", StateDir: dir, Log: zerolog.Nop(),
-		Look: func() []Guest { return []Guest{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
+		Look: func() []VM { return []VM{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
 	}
 	n := Start(o)
 	_, err := os.ReadFile(dir + "/receiver")
@@ -203,11 +203,11 @@ func TestRefusedMailbox(t *testing.T) {
 		return ""
 	}}
 	listen(t, s)
-	g := atomic.Pointer[Guest]{}
-	g.Store(&Guest{Name: "g", Condition: Unprotected, Primary: "a", Ours: true})
+	g := atomic.Pointer[VM]{}
+	g.Store(&VM{Name: "g", Condition: Unprotected, Primary: "a", Ours: true})
 	n := Start(Options{
 		Config: &config.Notify{After: config.Duration(time.Second), Mail: config.Mail{To: []string{"gone@example.org", "admin@example.org"}, Server: s.Addr, TLS: "none"}},
-		Host:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []Guest { return []Guest{*g.Load()} },
+		Host:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []VM { return []VM{*g.Load()} },
 	})
 	defer n.Close()
 	problem := func() string {
@@ -219,7 +219,7 @@ func TestRefusedMailbox(t *testing.T) {
 	eventually(t, "the refusal", func() bool {
 		return strings.Contains(problem(), "1 message(s) wait: ") && strings.Contains(problem(), "554")
 	})
-	g.Store(&Guest{Name: "g", Condition: Protected, Primary: "a", Ours: true})
+	g.Store(&VM{Name: "g", Condition: Protected, Primary: "a", Ours: true})
 	if got := <-s.Got; !strings.Contains(got, "Subject: colod: g is protected again") || !strings.Contains(got, "RCPT TO:<admin@example.org>") {
 		t.Errorf("the next mail: %s", got)
 	}
@@ -229,14 +229,14 @@ func TestRefusedMailbox(t *testing.T) {
 // TestCutOff: a host that was cut off from all others and from its receivers does not say
 // afterwards that nobody served the VMs.
 func TestCutOff(t *testing.T) {
-	var guests atomic.Pointer[[]Guest]
+	var vms atomic.Pointer[[]VM]
 	see := func(c Condition, primary string, ours bool) {
-		guests.Store(&[]Guest{{Name: "g", Condition: c, Primary: primary, Ours: ours}, {Name: "h", Condition: c, Primary: primary, Ours: ours}})
+		vms.Store(&[]VM{{Name: "g", Condition: c, Primary: primary, Ours: ours}, {Name: "h", Condition: c, Primary: primary, Ours: ours}})
 	}
 	see(NotServed, "a", true)
 	n := Start(Options{
 		Config: &config.Notify{After: config.Duration(time.Second), Mail: config.Mail{To: []string{"admin@example.org"}, Server: "127.0.0.1:1", TLS: "none"}},
-		Host:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []Guest { return *guests.Load() },
+		Host:   "a", StateDir: t.TempDir(), Log: zerolog.Nop(), Look: func() []VM { return *vms.Load() },
 	})
 	defer n.Close()
 	queued := func() int {

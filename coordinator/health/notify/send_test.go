@@ -54,7 +54,7 @@ func put(t *testing.T, path, text string) {
 // hostile has what could do harm in a header, in JSON and in a shell.
 func hostile() Message {
 	return write("a", start, []Event{{
-		Event: string(Unprotected), Guest: "web1\r\nBcc: thief@example.org", Host: "a", Condition: Unprotected, Since: start,
+		Event: string(Unprotected), VM: "web1\r\nBcc: thief@example.org", Host: "a", Condition: Unprotected, Since: start,
 		Reason: "disk \"0\"\r\n.\r\nMAIL FROM:<x>\n$(touch /tmp/owned) `id` ; é \x1b[31m",
 	}})
 }

@@ -108,7 +108,7 @@ func decodeJSON(r *http.Request, body []byte, to any) error {
 // TestServices: each service shows short, long and hostile messages as they are.
 func TestServices(t *testing.T) {
 	const reason = "<!channel> @everyone *é* `x` state_dir & [a](b)"
-	event := Event{Event: string(NotServed), Guest: "web_1", Host: "a", Condition: NotServed, Reason: reason}
+	event := Event{Event: string(NotServed), VM: "web_1", Host: "a", Condition: NotServed, Reason: reason}
 	for service, standIn := range standIns {
 		shown := make(chan string, 1)
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -178,7 +178,7 @@ func TestWebhookKeepsSecrets(t *testing.T) {
 		n := Start(Options{
 			Config: &config.Notify{After: config.Duration(time.Nanosecond), Webhook: config.Webhook{URL: address, HeaderFile: headers}},
 			Host:   "a", StateDir: t.TempDir(), Log: zerolog.New(out),
-			Look: func() []Guest { return []Guest{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
+			Look: func() []VM { return []VM{{Name: "g", Condition: Unprotected, Primary: "a", Ours: true}} },
 		})
 		eventually(t, "the answer", func() bool { return strings.Contains(out.String(), fmt.Sprint("answered ", code)) })
 		if seen := fmt.Sprint(out, n.Problems()["webhook"](context.Background())); strings.Contains(seen, "SECRET") || strings.Contains(seen, "Cannot POST") {
@@ -228,8 +228,8 @@ func TestMisplacedSecrets(t *testing.T) {
 func FuzzEncode(f *testing.F) {
 	f.Add("web1", "disk <0> & *", uint8(1))
 	f.Add("\xff@here", strings.Repeat("é_<", 400), uint8(200))
-	f.Fuzz(func(t *testing.T, guest, reason string, n uint8) {
-		m := write("a", start, slices.Repeat([]Event{{Event: TakenOver, Guest: guest, Reason: reason}}, int(n)+1))
+	f.Fuzz(func(t *testing.T, vm, reason string, n uint8) {
+		m := write("a", start, slices.Repeat([]Event{{Event: TakenOver, VM: vm, Reason: reason}}, int(n)+1))
 		for service, standIn := range standIns {
 			body, header, err := encode(service, nil, nil, m)
 			must.OK(t, err)

@@ -112,7 +112,7 @@ func write(host string, now time.Time, events []Event) Message {
 		e.Reason = termsafe.Foreign(e.Reason)
 		w := pick(e.Booted, booted, wordings[e.Event])
 		from := pick(e.From == "", "another host", "host "+termsafe.Line(e.From))
-		fill := strings.NewReplacer("{guest}", termsafe.Line(e.Guest), "{node}", termsafe.Line(cmp.Or(e.Host, "(unknown)")), "{from}", from).Replace
+		fill := strings.NewReplacer("{guest}", termsafe.Line(e.VM), "{node}", termsafe.Line(cmp.Or(e.Host, "(unknown)")), "{from}", from).Replace
 		title := fill(w.title)
 		if again, ok := reminderTitles[e.Event]; ok && e.Reminder {
 			title = fill(again)

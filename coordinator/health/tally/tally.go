@@ -294,10 +294,10 @@ func FlowName(k *frame.FlowKey) string {
 	if *k == (frame.FlowKey{}) {
 		return ""
 	}
-	guest, peer := netip.AddrFrom16(k.Guest).Unmap(), netip.AddrFrom16(k.Peer).Unmap()
+	vm, peer := netip.AddrFrom16(k.Guest).Unmap(), netip.AddrFrom16(k.Peer).Unmap()
 	name := fmt.Sprint(k.Kind)
 	if k.GuestPort|k.PeerPort != 0 {
-		return fmt.Sprintf("%s %s -> %s", name, netip.AddrPortFrom(guest, k.GuestPort), netip.AddrPortFrom(peer, k.PeerPort))
+		return fmt.Sprintf("%s %s -> %s", name, netip.AddrPortFrom(vm, k.GuestPort), netip.AddrPortFrom(peer, k.PeerPort))
 	}
-	return fmt.Sprintf("%s %s -> %s", name, guest, peer)
+	return fmt.Sprintf("%s %s -> %s", name, vm, peer)
 }

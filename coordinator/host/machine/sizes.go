@@ -163,19 +163,19 @@ func (s *Sizes) Asked(p *pair.Prepare) *config.Pair {
 }
 
 // Propose completes a request to the other host for a secondary. It adds the sizes of the running
-// VM (now) and of its disks, and the fingerprints that result from them. p.Guest is the fingerprint
-// with the configured sizes of the disks. p.GuestNow is that with their present sizes, and is set
+// VM (now) and of its disks, and the fingerprints that result from them. p.Fingerprint is the fingerprint
+// with the configured sizes of the disks. p.FingerprintNow is that with their present sizes, and is set
 // only if the two differ.
 func (s *Sizes) Propose(p *pair.Prepare, now Size) {
 	running := s.VMConfig
 	if now != s.own {
 		running = WithSize(s.VMConfig, now)
-		p.Guest = s.files.Fingerprint(running)
+		p.Fingerprint = s.files.Fingerprint(running)
 	}
 	p.Memory, p.SMP, p.Disks = now.Memory, now.SMP, s.Disks()
 	if resized := Resized(running, p.Disks); resized != nil && p.Disks != nil {
-		if g := s.files.Fingerprint(resized); g != p.Guest {
-			p.GuestNow = g
+		if g := s.files.Fingerprint(resized); g != p.Fingerprint {
+			p.FingerprintNow = g
 		}
 	}
 }
@@ -184,18 +184,18 @@ func (s *Sizes) Propose(p *pair.Prepare, now Size) {
 // sizes of its disks. If so, Agree replaces the fingerprint in p by this host's, so that the later
 // comparison passes. It returns the disks' sizes if they differ from the configured ones.
 func (s *Sizes) Agree(p *pair.Prepare) (disks []int64) {
-	if p.Guest == s.fingerprint {
+	if p.Fingerprint == s.fingerprint {
 		return nil
 	}
 	asked := s.Asked(p)
 	// Only memory or processors differ.
-	if s.files.Fingerprint(asked) == p.Guest {
-		p.Guest = s.fingerprint
+	if s.files.Fingerprint(asked) == p.Fingerprint {
+		p.Fingerprint = s.fingerprint
 		return nil
 	}
 	// The primary's replicated disks may also be smaller than those configured here.
-	if resized := Resized(asked, p.Disks); resized != nil && s.Disks() != nil && s.files.Fingerprint(resized) == cmp.Or(p.GuestNow, p.Guest) {
-		p.Guest = s.fingerprint
+	if resized := Resized(asked, p.Disks); resized != nil && s.Disks() != nil && s.files.Fingerprint(resized) == cmp.Or(p.FingerprintNow, p.Fingerprint) {
+		p.Fingerprint = s.fingerprint
 		return p.Disks
 	}
 	return nil

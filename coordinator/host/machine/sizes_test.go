@@ -37,15 +37,15 @@ func TestSizeAgreed(t *testing.T) {
 		{"both were changed", 64, 128, 128},
 	} {
 		a, b := host(c.a), host(c.b)
-		p := pair.Prepare{Guest: a.fingerprint}
+		p := pair.Prepare{Fingerprint: a.fingerprint}
 		a.Propose(&p, Size{Memory: c.now << 20, SMP: 1})
 		b.Agree(&p)
-		if p.Guest != b.fingerprint {
+		if p.Fingerprint != b.fingerprint {
 			t.Errorf("%s: it is refused", c.what)
 		}
-		from := pair.Prepare{Guest: a.fingerprint}
+		from := pair.Prepare{Fingerprint: a.fingerprint}
 		b.Agree(&from)
-		if accepted := from.Guest == b.fingerprint; accepted != (c.a == c.b) {
+		if accepted := from.Fingerprint == b.fingerprint; accepted != (c.a == c.b) {
 			t.Errorf("%s: a description without a size is accepted: %v", c.what, accepted)
 		}
 	}
@@ -78,16 +78,16 @@ func TestSizesAgreed(t *testing.T) {
 	} {
 		a, b := host(c.kind, c.a*g), host(c.kind, c.b*g)
 		a.Disks = func() []int64 { return []int64{c.now * g, g} }
-		p := pair.Prepare{Guest: a.fingerprint}
+		p := pair.Prepare{Fingerprint: a.fingerprint}
 		a.Propose(&p, a.own)
 		smaller := b.Agree(&p)
-		if accepted := p.Guest == b.fingerprint; accepted != c.accepted || !slices.Equal(smaller, c.smaller) {
+		if accepted := p.Fingerprint == b.fingerprint; accepted != c.accepted || !slices.Equal(smaller, c.smaller) {
 			t.Errorf("%s: accepted %v with %v, want %v with %v", c.what, accepted, smaller, c.accepted, c.smaller)
 		}
 	}
 	// The description has no sizes of disks.
 	b := host("replicated", 2*g)
-	if p := (pair.Prepare{Guest: host("replicated", g).fingerprint}); b.Agree(&p) != nil || p.Guest == b.fingerprint {
+	if p := (pair.Prepare{Fingerprint: host("replicated", g).fingerprint}); b.Agree(&p) != nil || p.Fingerprint == b.fingerprint {
 		t.Error("another guest is accepted")
 	}
 }

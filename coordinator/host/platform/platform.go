@@ -108,7 +108,7 @@ type NetLink interface {
 
 // DataPath is *proxy.Proxy, except for the type of the link. It serves one network card.
 type DataPath interface {
-	GuestPath
+	VMDataPath
 	StartPrimary(ctx context.Context, link NetLink, s proxy.Session) error
 	StartSecondary(ctx context.Context, link NetLink, s proxy.Session) error
 	// BeginEarly lets checkpoint n begin early. Normally Hold waits a round trip, in which the two
@@ -133,9 +133,9 @@ type DataPath interface {
 	Unobserve(ctx context.Context, obs compare.Observer) (bool, error)
 }
 
-// GuestPath has the operations that apply to the data paths of all network cards of a VM at once.
+// VMDataPath has the operations that apply to the data paths of all network cards of a VM at once.
 // *proxy.Proxy documents them. For a VM with one card, it is that card's data path.
-type GuestPath interface {
+type VMDataPath interface {
 	// RunUnprotected lets an unprotected VM's traffic flow, and Mute blocks the VM's output.
 	RunUnprotected(context.Context) error
 	Mute(context.Context) error

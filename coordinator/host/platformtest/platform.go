@@ -129,38 +129,38 @@ func (p *Platform) DeleteUplink() {
 	p.isUplinkGone = true
 }
 
-// guestPath is a network path that notes what is done with it. Its bridge has no firewall, no STP
+// vmDataPath is a network path that notes what is done with it. Its bridge has no firewall, no STP
 // and no other ports.
-type guestPath struct{ p *Platform }
+type vmDataPath struct{ p *Platform }
 
-func (f guestPath) SetMode(m netfilter.Mode) error {
+func (f vmDataPath) SetMode(m netfilter.Mode) error {
 	f.p.note(m.String())
 	return nil
 }
-func (f guestPath) Detach() error { f.p.note("detach"); return nil }
-func (f guestPath) Remove() error { f.p.note("remove"); return nil }
-func (f guestPath) Leave() error  { f.p.note("leave"); return nil }
+func (f vmDataPath) Detach() error { f.p.note("detach"); return nil }
+func (f vmDataPath) Remove() error { f.p.note("remove"); return nil }
+func (f vmDataPath) Leave() error  { f.p.note("leave"); return nil }
 
-func (f guestPath) Join() (bool, error)                   { return true, nil }
-func (f guestPath) Firewall() ([]firewall.Finding, error) { return nil, nil }
-func (f guestPath) Learned() ([]netfilter.Learned, error) { return nil, nil }
-func (f guestPath) Carrier() error                        { return f.Verify() }
+func (f vmDataPath) Join() (bool, error)                   { return true, nil }
+func (f vmDataPath) Firewall() ([]firewall.Finding, error) { return nil, nil }
+func (f vmDataPath) Learned() ([]netfilter.Learned, error) { return nil, nil }
+func (f vmDataPath) Carrier() error                        { return f.Verify() }
 
 // WatchOuterPorts reports a bridge without outer ports.
-func (f guestPath) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
+func (f vmDataPath) WatchOuterPorts(found func([]net.Interface, error)) (func(), error) {
 	found(nil, nil)
 	return func() {}, nil
 }
 
-func (f guestPath) OpenInlet(int) (io.WriteCloser, error) {
+func (f vmDataPath) OpenInlet(int) (io.WriteCloser, error) {
 	return nil, errors.New("the bridge has no such port")
 }
 
-func (f guestPath) OpenDetour(func(string, uint32) error) (*netfilter.Detour, error) {
+func (f vmDataPath) OpenDetour(func(string, uint32) error) (*netfilter.Detour, error) {
 	return nil, errors.New("the path has no devices")
 }
 
-func (f guestPath) Verify() error {
+func (f vmDataPath) Verify() error {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
 	if f.p.isUplinkGone {
@@ -169,7 +169,7 @@ func (f guestPath) Verify() error {
 	return nil
 }
 
-func (f guestPath) Repair() (repairs string, isNewUplink bool, err error) {
+func (f vmDataPath) Repair() (repairs string, isNewUplink bool, err error) {
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
 	if !f.p.isUplinkGone {
@@ -180,7 +180,7 @@ func (f guestPath) Repair() (repairs string, isNewUplink bool, err error) {
 }
 
 // HandOver notes that the VM keeps its network without colod.
-func (f guestPath) HandOver() error { f.p.note("hand over"); return nil }
+func (f vmDataPath) HandOver() error { f.p.note("hand over"); return nil }
 
 func (p *Platform) note(s string) {
 	p.mu.Lock()
@@ -191,7 +191,7 @@ func (p *Platform) note(s string) {
 func (p *Platform) OpenPath(c *config.Pair) (platform.Path, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return guestPath{p}, p.pathErr[c.Network.Bridge]
+	return vmDataPath{p}, p.pathErr[c.Network.Bridge]
 }
 
 func (p *Platform) OpenDataPath(_ *config.Pair, _ platform.Path, _ zerolog.Logger, events func(proxy.Event)) (platform.DataPath, error) {

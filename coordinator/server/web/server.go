@@ -88,7 +88,7 @@ func Listen(opt Options) (*Server, error) {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          stdlog.New(quiet{opt.Log}, "", 0),
-		ConnContext:       netconn.GuestContext,
+		ConnContext:       netconn.VisitorContext,
 		TLSConfig:         (&certReloader{files: files, log: opt.Log}).config(),
 	}
 	return s, nil

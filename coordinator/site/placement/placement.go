@@ -52,7 +52,7 @@ const Overhead = 256 << 20
 
 // SecondaryMemory is what a secondary of a VM with that much memory needs
 // (bytes).
-func SecondaryMemory(guest uint64) uint64 { return 2*guest + Overhead }
+func SecondaryMemory(vm uint64) uint64 { return 2*vm + Overhead }
 
 // Check returns the reasons why the host cannot run the secondary. No reason means that it can.
 func Check(n Needs, f Facts) []string {

@@ -20,7 +20,7 @@ import (
 )
 
 func (t *Transfer) connectToVM(ctx context.Context, l *lab.Lab) (err error) {
-	vm := net.JoinHostPort(t.choose(image.GuestIPv4, image.GuestIPv6), strconv.Itoa(guest.PortHTTP))
+	vm := net.JoinHostPort(t.choose(image.IPv4, image.IPv6), strconv.Itoa(guest.PortHTTP))
 	t.outer, err = dial(ctx, l, lab.Client, t.choose(lab.ClientIPv4, lab.ClientIPv6), vm)
 	return err
 }
@@ -41,7 +41,7 @@ func (t *Transfer) connectThrough(ctx context.Context, l *lab.Lab) error {
 	from := t.choose(image.RoutedIPv4, image.RoutedIPv6)
 	seenAs := from
 	if t.Kind == NAT {
-		from, seenAs = t.choose(image.MaskedIPv4, image.MaskedIPv6), t.choose(image.GuestIPv4, image.GuestIPv6)
+		from, seenAs = t.choose(image.MaskedIPv4, image.MaskedIPv6), t.choose(image.IPv4, image.IPv6)
 	}
 	if t.inner, err = dial(ctx, l, lab.Inside, from, listener.Addr().String()); err != nil {
 		return err

@@ -16,11 +16,11 @@ type Gate struct {
 	most int
 
 	mu        sync.Mutex
-	strangers []*Guest // the oldest first
+	strangers []*Visitor // the oldest first
 }
 
-// Guest is a connection that came through a gate.
-type Guest struct {
+// Visitor is a connection that came through a gate.
+type Visitor struct {
 	gate *Gate
 	conn net.Conn
 	from netip.Prefix
@@ -31,18 +31,18 @@ func NewGate(most int) *Gate { return &Gate{most: most} }
 
 // Enter counts a connection as a stranger until Known. closed is the one that had to go for it, or
 // nil.
-func (g *Gate) Enter(conn net.Conn) (guest *Guest, closed net.Conn) {
-	guest = &Guest{gate: g, conn: conn, from: origin(conn.RemoteAddr())}
+func (g *Gate) Enter(conn net.Conn) (visitor *Visitor, closed net.Conn) {
+	visitor = &Visitor{gate: g, conn: conn, from: origin(conn.RemoteAddr())}
 	g.mu.Lock()
 	if len(g.strangers) >= g.most {
 		closed = g.oldest()
 	}
-	g.strangers = append(g.strangers, guest)
+	g.strangers = append(g.strangers, visitor)
 	g.mu.Unlock()
 	if closed != nil {
 		closed.Close()
 	}
-	return guest, closed
+	return visitor, closed
 }
 
 // oldest takes out the oldest stranger of the address that has most of them.
@@ -53,7 +53,7 @@ func (g *Gate) oldest() net.Conn {
 		count[s.from]++
 		most = max(most, count[s.from])
 	}
-	i := slices.IndexFunc(g.strangers, func(s *Guest) bool { return count[s.from] == most })
+	i := slices.IndexFunc(g.strangers, func(s *Visitor) bool { return count[s.from] == most })
 	conn := g.strangers[i].conn
 	g.strangers = slices.Delete(g.strangers, i, i+1)
 	return conn
@@ -61,7 +61,7 @@ func (g *Gate) oldest() net.Conn {
 
 // Known says that the other end has shown who it is, or that the connection has ended. It may be
 // called again, and on nil.
-func (c *Guest) Known() {
+func (c *Visitor) Known() {
 	if c == nil {
 		return
 	}
@@ -100,40 +100,40 @@ func (l gated) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	guest, _ := l.gate.Enter(conn)
-	return &gatedConn{conn, guest}, nil
+	visitor, _ := l.gate.Enter(conn)
+	return &gatedConn{conn, visitor}, nil
 }
 
 type gatedConn struct {
 	net.Conn
-	guest *Guest
+	visitor *Visitor
 }
 
 func (c *gatedConn) Close() error {
-	c.guest.Known()
+	c.visitor.Known()
 	return c.Conn.Close()
 }
 
-type guestKey struct{}
+type visitorKey struct{}
 
-// GuestContext keeps a connection's Guest in its context, for http.Server.ConnContext.
-func GuestContext(ctx context.Context, conn net.Conn) context.Context {
+// VisitorContext keeps a connection's Visitor in its context, for http.Server.ConnContext.
+func VisitorContext(ctx context.Context, conn net.Conn) context.Context {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
 	}
 	if c, ok := conn.(*gatedConn); ok {
-		return WithGuest(ctx, c.guest)
+		return WithVisitor(ctx, c.visitor)
 	}
 	return ctx
 }
 
-// WithGuest keeps a Guest in a context.
-func WithGuest(ctx context.Context, g *Guest) context.Context {
-	return context.WithValue(ctx, guestKey{}, g)
+// WithVisitor keeps a Visitor in a context.
+func WithVisitor(ctx context.Context, g *Visitor) context.Context {
+	return context.WithValue(ctx, visitorKey{}, g)
 }
 
 // Known says that the other end of the context's connection has shown who it is.
 func Known(ctx context.Context) {
-	g, _ := ctx.Value(guestKey{}).(*Guest)
+	g, _ := ctx.Value(visitorKey{}).(*Visitor)
 	g.Known()
 }

@@ -22,11 +22,11 @@ func (f *from) Close() error { f.closed = true; return nil }
 // TestGate: who has most strangers loses the oldest of them, and who is known loses nothing.
 func TestGate(t *testing.T) {
 	g := NewGate(4)
-	enter := func(addr string) (*from, *Guest, *from) {
+	enter := func(addr string) (*from, *Visitor, *from) {
 		c := &from{addr: addr}
-		guest, closed := g.Enter(c)
+		visitor, closed := g.Enter(c)
 		f, _ := closed.(*from)
-		return c, guest, f
+		return c, visitor, f
 	}
 	friend, known, _ := enter("192.0.2.1:1")
 	quiet, _, _ := enter("192.0.2.2:1")
@@ -48,6 +48,6 @@ func TestGate(t *testing.T) {
 	if friend.closed || quiet.closed || second.closed {
 		t.Errorf("closed: friend %v, one from elsewhere %v, %v", friend.closed, quiet.closed, second.closed)
 	}
-	var none *Guest
+	var none *Visitor
 	none.Known()
 }

@@ -1211,7 +1211,7 @@ var pages = []page{
 		{"proxy/detour.go", []fault{
 			{"datagrams-not-held", "TestDatagramsWhileStopping", "datagrams wait while QEMU pauses the VM",
 				"d.isHeld = true", "d.isHeld = false"},
-			{"datagrams-not-awaited", "TestHoldWaitsForTheGuest", "a checkpoint waits until the VM has its datagrams",
+			{"datagrams-not-awaited", "TestHoldWaitsForTheVM", "a checkpoint waits until the VM has its datagrams",
 				"d.isUnconfirmed = true", "d.isUnconfirmed = false"},
 		}},
 		{"proxy/primary.go", []fault{

@@ -302,12 +302,12 @@ func TestForeignTraffic(t *testing.T) {
 	greetings := [][]byte{makeGreeting(cardMAC), makeGreeting(container)}
 	s.send("eth0", append(greetings, makeGreeting(secondMAC), makeGreeting(similar), makeGreeting(more[0]))...)
 
-	client4, guest4 := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.10:7")
-	client6, guest6 := frametest.A("[2001:db8::1]:40000"), frametest.A("[2001:db8::10]:7")
+	client4, vm4 := frametest.A("192.0.2.1:40000"), frametest.A("192.0.2.10:7")
+	client6, vm6 := frametest.A("[2001:db8::1]:40000"), frametest.A("[2001:db8::10]:7")
 	foreign := [][]byte{
 		makeRequest(secondMAC, "x"), makeRequest(similar, "x"), makeRequest(more[0], "x"),
-		frametest.UDP(makeLink(cardMAC), client4, guest4, nil, false), frametest.UDP(makeLink(cardMAC, 5, 6), client6, guest6, nil, false),
-		frametest.ARP(makeLink(cardMAC), 1, client4.IP, guest4.IP),
+		frametest.UDP(makeLink(cardMAC), client4, vm4, nil, false), frametest.UDP(makeLink(cardMAC, 5, 6), client6, vm6, nil, false),
+		frametest.ARP(makeLink(cardMAC), 1, client4.IP, vm4.IP),
 	}
 	// Without a reader, whatever passes the filter stays in the socket, or is counted as dropped.
 	c.mu.Lock()
@@ -320,7 +320,7 @@ func TestForeignTraffic(t *testing.T) {
 	c.mu.Unlock()
 
 	s.send("eth0", makeRequest(container, "container"), makeRequest(cardMAC, "two tags", 5, 6),
-		frametest.TCP{Link: makeLink(cardMAC), Src: client6, Dst: guest6, Flags: frame.ACK, Payload: []byte("IPv6")}.Bytes())
+		frametest.TCP{Link: makeLink(cardMAC), Src: client6, Dst: vm6, Flags: frame.ACK, Payload: []byte("IPv6")}.Bytes())
 	c.takeOver(append(greetings, makeGreeting(cardMAC, 5)), "container", "two tags@6", "IPv6")
 }
 

@@ -13,16 +13,16 @@ import (
 	"colod/internal/test/must"
 )
 
-// guest is a VM's memory and the stream that QEMU makes of it.
-type guest struct {
+// vm is a VM's memory and the stream that QEMU makes of it.
+type vm struct {
 	rng   *rand.Rand
 	pages [][pageSize]byte
 	out   []byte
 	named bool // the block was named before
 }
 
-func newGuest(seed uint64, pages int) *guest {
-	g := &guest{rng: rand.New(rand.NewPCG(seed, 1)), pages: make([][pageSize]byte, pages)}
+func newVM(seed uint64, pages int) *vm {
+	g := &vm{rng: rand.New(rand.NewPCG(seed, 1)), pages: make([][pageSize]byte, pages)}
 	for i := range g.pages {
 		for j := 0; j < pageSize; j += 8 {
 			binary.LittleEndian.PutUint64(g.pages[i][j:], g.rng.Uint64())
@@ -35,7 +35,7 @@ func newGuest(seed uint64, pages int) *guest {
 }
 
 // checkpoint sends the pages, after a few bytes of each have changed, and some state of devices.
-func (g *guest) checkpoint(change int, pages ...int) {
+func (g *vm) checkpoint(change int, pages ...int) {
 	g.out = append(g.out, "\x03\x00\x00\x00\x02"...)
 	for i, n := range pages {
 		for range change {
@@ -125,7 +125,7 @@ func ends(t testing.TB, pages int) (*Encoder, *Decoder) {
 
 // TestOnlyDifferencesAreSent: pages that were sent before cost what has changed in them.
 func TestOnlyDifferencesAreSent(t *testing.T) {
-	g := newGuest(1, 100)
+	g := newVM(1, 100)
 	e, d := ends(t, 1000)
 	g.checkpoint(0, pagesTo(100)...)
 	first := through(t, e, d, g.out, 64<<10)
@@ -146,7 +146,7 @@ func TestOnlyDifferencesAreSent(t *testing.T) {
 // room than they must, and none that cannot be compressed takes more.
 func TestNewPagesAreCompressed(t *testing.T) {
 	for name, c := range map[string]struct{ least, most float64 }{"random": {1, 1.01}, "text": {0, .1}} {
-		g := newGuest(5, 64)
+		g := newVM(5, 64)
 		if name == "text" {
 			for i := range g.pages {
 				copy(g.pages[i][:], bytes.Repeat([]byte("a guest's memory holds much text. "), pageSize))
@@ -162,7 +162,7 @@ func TestNewPagesAreCompressed(t *testing.T) {
 
 func TestBoundGivesMemoryBack(t *testing.T) {
 	const many = 10_000
-	g := newGuest(1, many)
+	g := newVM(1, many)
 	e, d := ends(t, many)
 	send := func() int {
 		g.out = nil
@@ -209,7 +209,7 @@ func resident(t *testing.T, s *store) (n int) {
 // changed in it since the last time that it was remembered. Where the Encoder has followed, it goes
 // on in the middle of a section.
 func TestPagesAreKnownBehindWholeOnes(t *testing.T) {
-	g := newGuest(1, 100)
+	g := newVM(1, 100)
 	e, d := ends(t, 1000)
 	g.checkpoint(0, pagesTo(100)...)
 	through(t, e, d, g.out, 64<<10)
@@ -238,7 +238,7 @@ func TestPagesAreKnownBehindWholeOnes(t *testing.T) {
 // what goes out.
 func TestAnyStreamArrives(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		g := newGuest(rapid.Uint64().Draw(rt, "seed"), 40)
+		g := newVM(rapid.Uint64().Draw(rt, "seed"), 40)
 		for range rapid.IntRange(0, 6).Draw(rt, "checkpoints") {
 			g.checkpoint(rapid.IntRange(0, 2000).Draw(rt, "change"), rapid.SliceOfN(rapid.IntRange(0, 39), 0, 30).Draw(rt, "pages")...)
 		}
@@ -274,7 +274,7 @@ func decode(d *Decoder, dst, head, body []byte) ([]byte, error) {
 }
 
 func FuzzDecode(f *testing.F) {
-	g := newGuest(3, 3)
+	g := newVM(3, 3)
 	g.checkpoint(1, 0, 1, 2, 1)
 	f.Add(NewEncoder(4).Encode(nil, g.out))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -299,7 +299,7 @@ func FuzzDecode(f *testing.F) {
 }
 
 func FuzzStream(f *testing.F) {
-	g := newGuest(3, 3)
+	g := newVM(3, 3)
 	g.checkpoint(1, 0, 1, 2, 1)
 	f.Add(g.out, uint16(100), uint8(0))
 	f.Add(g.out, uint16(1000), uint8(5))
@@ -314,7 +314,7 @@ func FuzzStream(f *testing.F) {
 // TestBlockLasts: QEMU names a block of memory once, also where checkpoints lie in between, and the
 // state of devices may look like memory.
 func TestBlockLasts(t *testing.T) {
-	g := newGuest(1, 100)
+	g := newVM(1, 100)
 	e, d := ends(t, 1000)
 	for i := range 4 {
 		if i > 0 {

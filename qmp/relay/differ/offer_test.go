@@ -43,7 +43,7 @@ func (m *sparseMemory) Gather(dst []byte, offsets []int64) error {
 }
 
 // copyOf has the VM's page n at place(n), unless that is negative.
-func copyOf(g *guest, size int64, place func(n int) int) *sparseMemory {
+func copyOf(g *vm, size int64, place func(n int) int) *sparseMemory {
 	m := &sparseMemory{size: size, pages: map[int64]*[pageSize]byte{}}
 	for n, page := range g.pages {
 		if at := place(n); at >= 0 {
@@ -158,7 +158,7 @@ func TestEqualPagesStayOffTheWire(t *testing.T) {
 		{"none", func(int) int { return -1 }, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			g := newGuest(1, pages)
+			g := newVM(1, pages)
 			g.checkpoint(0, pagesTo(pages)...)
 			p := newRoundPair(64, copyOf(g, 64<<30, c.place), DigestKey{1}, DigestKey{1})
 			defer p.close()
@@ -175,7 +175,7 @@ func TestEqualPagesStayOffTheWire(t *testing.T) {
 func TestSearchFollowsTheCheckpoint(t *testing.T) {
 	const pages = 1000
 	for _, size := range []int64{64 << 20, 1 << 40} {
-		g := newGuest(2, pages)
+		g := newVM(2, pages)
 		g.checkpoint(0, pagesTo(pages)...)
 		m := copyOf(g, size, func(int) int { return -1 })
 		p := newRoundPair(64, m, DigestKey{}, DigestKey{})
@@ -201,7 +201,7 @@ func TestWrongGuessesCostBytes(t *testing.T) {
 		"unreadable memory": func(m *sparseMemory, _ *DigestKey) { m.broken = true },
 		"a smaller memory":  func(m *sparseMemory, _ *DigestKey) { m.size = pageSize },
 	} {
-		g := newGuest(3, pages)
+		g := newVM(3, pages)
 		g.checkpoint(0, pagesTo(pages)...)
 		m, key := copyOf(g, 1<<30, same), DigestKey{}
 		spoil(m, &key)
@@ -215,7 +215,7 @@ func TestWrongGuessesCostBytes(t *testing.T) {
 
 // TestFoundPagesAreCopies: a page that changes after the answer still arrives as it was offered.
 func TestFoundPagesAreCopies(t *testing.T) {
-	g := newGuest(4, 100)
+	g := newVM(4, 100)
 	g.checkpoint(0, pagesTo(100)...)
 	m := copyOf(g, 1<<30, func(n int) int { return n })
 	p := newRoundPair(64, m, DigestKey{}, DigestKey{})
@@ -228,7 +228,7 @@ func TestFoundPagesAreCopies(t *testing.T) {
 
 // TestSmallChangesAreNotOffered: differences are smaller than a miss, and need no round trip.
 func TestSmallChangesAreNotOffered(t *testing.T) {
-	g := newGuest(5, 200)
+	g := newVM(5, 200)
 	m := &sparseMemory{size: 1 << 30}
 	p := newRoundPair(200, m, DigestKey{}, DigestKey{})
 	defer p.close()
@@ -244,7 +244,7 @@ func TestSmallChangesAreNotOffered(t *testing.T) {
 // TestLargeCheckpointTakesSeveralRounds: more than MaxOffers pages.
 func TestLargeCheckpointTakesSeveralRounds(t *testing.T) {
 	const pages = MaxOffers + 500
-	g := newGuest(6, pages)
+	g := newVM(6, pages)
 	g.checkpoint(0, pagesTo(pages)...)
 	p := newRoundPair(64, copyOf(g, 1<<30, func(n int) int { return n }), DigestKey{}, DigestKey{})
 	defer p.close()
@@ -258,7 +258,7 @@ func TestLargeCheckpointTakesSeveralRounds(t *testing.T) {
 func TestAnyStreamArrivesInRounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const pages = 80
-		g := newGuest(rapid.Uint64().Draw(t, "seed"), pages)
+		g := newVM(rapid.Uint64().Draw(t, "seed"), pages)
 		m := &sparseMemory{size: 2 * pages * pageSize}
 		p := newRoundPair(rapid.IntRange(1, 2*pages).Draw(t, "store"), m, DigestKey{}, DigestKey{})
 		defer p.close()

@@ -111,7 +111,7 @@ func TestRoundsOverlap(t *testing.T) {
 		{"shuffled", func(n int) int { return shuffled[n] }, false, pages - 2},
 		{"next to them", func(n int) int { return n + pages }, false, pages - 1},
 	} {
-		g := newGuest(1, pages)
+		g := newVM(1, pages)
 		g.checkpoint(0, pagesTo(pages)...)
 		l := newTestLink(t, 1, copyOf(g, 1<<30, c.place))
 		l.carry(g.out)
@@ -127,7 +127,7 @@ func TestRoundsOverlap(t *testing.T) {
 // addresses. One checkpoint shows that, and one without any does not make it forgotten.
 func TestPatienceReturns(t *testing.T) {
 	const pages = 1000
-	g := newGuest(1, pages)
+	g := newVM(1, pages)
 	g.checkpoint(0, pagesTo(pages)...)
 	reversed, m := copyOf(g, 1<<30, func(n int) int { return pages - n }), &sparseMemory{size: 1 << 30}
 	l := newTestLink(t, 1, m)
@@ -148,7 +148,7 @@ func TestPatienceReturns(t *testing.T) {
 func TestAnyStreamArrivesWithOverlap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const pages = 400
-		g := newGuest(rapid.Uint64().Draw(t, "seed"), pages)
+		g := newVM(rapid.Uint64().Draw(t, "seed"), pages)
 		m := &sparseMemory{size: 2 * pages * pageSize}
 		l := newTestLink(t, rapid.SampledFrom([]int{1, pages - 20, pages}).Draw(t, "store"), m)
 		defer l.close()
@@ -176,7 +176,7 @@ func TestAnyStreamArrivesWithOverlap(t *testing.T) {
 // it.
 func TestFullRoundWithLateAnswers(t *testing.T) {
 	const pages = MaxOffers + 300
-	g := newGuest(6, pages)
+	g := newVM(6, pages)
 	g.checkpoint(0, pagesTo(pages)...)
 	l := newTestLink(t, 1, copyOf(g, 1<<30, func(n int) int { return n }))
 	defer l.close()
@@ -188,7 +188,7 @@ func TestFullRoundWithLateAnswers(t *testing.T) {
 
 // TestWrongAnswersEndTheRound: an answer of another kind or length is refused.
 func TestWrongAnswersEndTheRound(t *testing.T) {
-	g := newGuest(7, 300)
+	g := newVM(7, 300)
 	g.checkpoint(0, pagesTo(300)...)
 	for name, spoil := range map[string]func(*Answer){
 		"all are interim": func(a *Answer) { a.Interim = true },
@@ -207,7 +207,7 @@ func TestWrongAnswersEndTheRound(t *testing.T) {
 // TestRoundsAllocateNothingPerPage counts both sides.
 func TestRoundsAllocateNothingPerPage(t *testing.T) {
 	const pages = 1000
-	g := newGuest(8, pages)
+	g := newVM(8, pages)
 	g.checkpoint(0, pagesTo(pages)...)
 	l := newTestLink(t, 1, copyOf(g, 1<<30, func(n int) int { return n }))
 	defer l.close()

@@ -215,9 +215,9 @@ func (in *Installer) FetchVM(ctx context.Context) (*api.PairStatus, error) {
 	return &st.Pairs[0], nil
 }
 
-// AwaitGuest waits until colod runs or has run the VM, and then clears the undo log. offSince is
+// AwaitVM waits until colod runs or has run the VM, and then clears the undo log. offSince is
 // zero for a new VM.
-func (in *Installer) AwaitGuest(ctx context.Context, offSince time.Time) error {
+func (in *Installer) AwaitVM(ctx context.Context, offSince time.Time) error {
 	var last, refusal error
 	asked := 0
 	for end := time.Now().Add(startTimeout); time.Now().Before(end); {

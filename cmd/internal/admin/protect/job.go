@@ -63,9 +63,9 @@ func NewJob(source *Source, o Options, r Reporter) *Job {
 	return &Job{Options: &o, Reporter: r, Source: source}
 }
 
-// ErrGuestRuns stops the undo: the VM has run from the copied disks, so its old disks are out of
+// ErrVMRuns stops the undo: the VM has run from the copied disks, so its old disks are out of
 // date.
-var ErrGuestRuns = errors.New("colod has started the VM, so the old VM's disks are out of date and it stays off: see colod status")
+var ErrVMRuns = errors.New("colod has started the VM, so the old VM's disks are out of date and it stays off: see colod status")
 
 // Run moves the VM, and returns when colod runs it. After a failure it undoes its changes and
 // starts the old VM again, unless the new VM has run from the copies.
@@ -84,7 +84,7 @@ func (j *Job) Run(ctx context.Context) error {
 	j.reportStep("back", "this failed, and colod takes its changes back: %v", err)
 	for _, f := range slices.Backward(j.undo) {
 		bad := f(back)
-		if errors.Is(bad, ErrGuestRuns) {
+		if errors.Is(bad, ErrVMRuns) {
 			return fmt.Errorf("%w; %w", err, bad)
 		}
 		err = errors.Join(err, bad)
@@ -134,7 +134,7 @@ func (j *Job) moveVM(ctx context.Context) error {
 	if err := j.AddHere(ctx); err != nil {
 		return err
 	}
-	return j.AwaitGuest(ctx, offSince)
+	return j.AwaitVM(ctx, offSince)
 }
 
 // installHook makes the hypervisor ask colod before it starts the old VM. colod agrees until this
@@ -234,20 +234,20 @@ func (j *Job) keepCopies() error {
 // undoAddHere takes the VM from the site again, unless it has run. colod may start it until then,
 // so the images are looked at before and after that.
 func (j *Job) undoAddHere(ctx context.Context) error {
-	if j.hasGuestRun(ctx) {
-		return ErrGuestRuns
+	if j.hasVMRun(ctx) {
+		return ErrVMRuns
 	}
 	if err := j.TakeBack(ctx); err != nil {
-		return fmt.Errorf("%w: %w", ErrGuestRuns, err) // colod may still start it
+		return fmt.Errorf("%w: %w", ErrVMRuns, err) // colod may still start it
 	}
-	if p, _ := j.FetchVM(ctx); p == nil && !j.hasGuestRun(ctx) {
+	if p, _ := j.FetchVM(ctx); p == nil && !j.hasVMRun(ctx) {
 		return nil
 	}
-	return errors.Join(ErrGuestRuns, j.AddHere(ctx)) // it has started meanwhile
+	return errors.Join(ErrVMRuns, j.AddHere(ctx)) // it has started meanwhile
 }
 
-// hasGuestRun reports whether the VM may have used the copies.
-func (j *Job) hasGuestRun(ctx context.Context) bool {
+// hasVMRun reports whether the VM may have used the copies.
+func (j *Job) hasVMRun(ctx context.Context) bool {
 	if p, _ := j.FetchVM(ctx); p != nil && p.VM != nil {
 		return true
 	}

@@ -58,7 +58,7 @@ func (r *Job) Clone(ctx context.Context, source string) (*Clone, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = n.hosts.AwaitGuest(ctx, time.Time{}); err == nil && n.vmConfig.AutoProtect {
+	if err = n.hosts.AwaitVM(ctx, time.Time{}); err == nil && n.vmConfig.AutoProtect {
 		err = r.user.AwaitProtection(ctx, n.hosts)
 	}
 	if ctx.Err() != nil {

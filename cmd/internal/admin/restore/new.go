@@ -71,7 +71,7 @@ func (r *Job) restoreNew(ctx context.Context) error {
 		return err
 	}
 	offSince := time.Now()
-	err := n.hosts.AwaitGuest(ctx, offSince)
+	err := n.hosts.AwaitVM(ctx, offSince)
 	r.inheritIdentity(ctx) // after the start, which gives the namesake of a deleted VM a new one
 	if err != nil {
 		return fmt.Errorf("the VM is restored, but does not run yet; see colod status: %w", err)

@@ -11,7 +11,7 @@ import (
 
 // Host is what a VM can have on this host, as far as the choice of its CPU model needs it.
 func Host(ctx context.Context) placement.Facts {
-	return placement.Facts{QEMU: "here", Guests: qmp.GuestCPUs(qmp.HostAbilities(ctx, "qemu-system-x86_64"), placement.CPUs)}
+	return placement.Facts{QEMU: "here", Guests: qmp.ListCPUModels(qmp.HostAbilities(ctx, "qemu-system-x86_64"), placement.CPUs)}
 }
 
 // FitHost gives the VM another machine type or CPU model if this host's QEMU does not have that

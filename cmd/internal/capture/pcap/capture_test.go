@@ -51,7 +51,7 @@ func tape(t testing.TB, server string, isn uint32, all ...dialog) string {
 			at = at.Add(2 * time.Second)
 			continue
 		}
-		m := maker{guest: netip.AddrPortFrom(netip.MustParseAddr(server), d.port), peer: netip.MustParseAddrPort(d.from), out: gopacket.NewSerializeBuffer()}
+		m := maker{vm: netip.AddrPortFrom(netip.MustParseAddr(server), d.port), peer: netip.MustParseAddrPort(d.from), out: gopacket.NewSerializeBuffer()}
 		base := int(isn) + 1_000_000*i // both directions begin there
 		write(m.segment(false, base, 0, frame.SYN, nil))
 		write(m.segment(true, base, base, frame.SYN|frame.ACK, nil))

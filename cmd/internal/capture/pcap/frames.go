@@ -15,22 +15,22 @@ import (
 const firstSeq = 1000
 
 var (
-	guestMAC = net.HardwareAddr{0x02, 0, 0, 0, 0, 1}
-	peerMAC  = net.HardwareAddr{0x02, 0, 0, 0, 0, 2}
+	vmMAC   = net.HardwareAddr{0x02, 0, 0, 0, 0, 1}
+	peerMAC = net.HardwareAddr{0x02, 0, 0, 0, 0, 2}
 )
 
 // maker makes the frames of one connection, as both machines would send and receive them with the
 // same client.
 type maker struct {
-	guest, peer netip.AddrPort
-	out         gopacket.SerializeBuffer
+	vm, peer netip.AddrPort
+	out      gopacket.SerializeBuffer
 }
 
 // segment makes a frame that the VM sends, or one that it receives; at and ack are places in the
 // two streams.
-func (m *maker) segment(fromGuest bool, at, ack int, flags uint8, data []byte) []byte {
-	src, dst, srcMAC, dstMAC := m.peer, m.guest, peerMAC, guestMAC
-	if fromGuest {
+func (m *maker) segment(fromVM bool, at, ack int, flags uint8, data []byte) []byte {
+	src, dst, srcMAC, dstMAC := m.peer, m.vm, peerMAC, vmMAC
+	if fromVM {
 		src, dst, srcMAC, dstMAC = dst, src, dstMAC, srcMAC
 	}
 	tcp := &layers.TCP{SrcPort: layers.TCPPort(src.Port()), DstPort: layers.TCPPort(dst.Port()), Window: 65535,

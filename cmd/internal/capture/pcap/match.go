@@ -2,9 +2,9 @@ package pcap
 
 import "net/netip"
 
-// guestOf finds the machine that a capture was made of: the address that most connections have, as
+// vmOf finds the machine that a capture was made of: the address that most connections have, as
 // a server if they all have both. The zero address says that there is no connection.
-func guestOf(f *File) netip.Addr {
+func vmOf(f *File) netip.Addr {
 	seen := map[netip.Addr][2]int{} // connections, of them as the server
 	var best netip.Addr
 	for _, c := range f.Conns {
@@ -30,8 +30,8 @@ type service struct {
 }
 
 // of tells what conn was for, seen from vm; ok is false for connections of others.
-func (c *Conn) of(guest netip.Addr) (s service, ok bool) {
-	switch guest {
+func (c *Conn) of(vm netip.Addr) (s service, ok bool) {
+	switch vm {
 	case c.Server.Addr():
 		return service{port: c.Server.Port()}, true
 	case c.Client.Addr():
@@ -41,7 +41,7 @@ func (c *Conn) of(guest netip.Addr) (s service, ok bool) {
 }
 
 // sides are what the VM's clients or servers sent to it, and what it sent itself.
-func (s service) sides() (peer, guest int) {
+func (s service) sides() (peer, vm int) {
 	if s.outgoing {
 		return server, client
 	}
@@ -57,23 +57,23 @@ type twin struct {
 
 // size is what there is to compare.
 func (t *twin) size() int64 {
-	_, guest := t.sides()
-	return int64(t.a.sides[guest].size)
+	_, vm := t.sides()
+	return int64(t.a.sides[vm].size)
 }
 
 // match finds the counterparts: for each connection the first one left of the same service whose
 // peer sent the same, else the first one left whose peer began with the same bytes, else the first
 // one left.
-func match(a, b *File, guestA, guestB netip.Addr) (twins []twin, onlyA, onlyB int) {
+func match(a, b *File, vmA, vmB netip.Addr) (twins []twin, onlyA, onlyB int) {
 	left := pool{waiting: map[trait][]*Conn{}, taken: map[*Conn]bool{}}
 	for _, c := range b.Conns {
-		if s, ok := c.of(guestB); ok && c.Whole {
+		if s, ok := c.of(vmB); ok && c.Whole {
 			left.add(s, c)
 			onlyB++
 		}
 	}
 	for _, c := range a.Conns {
-		if s, ok := c.of(guestA); ok && c.Whole {
+		if s, ok := c.of(vmA); ok && c.Whole {
 			twins = append(twins, twin{service: s, a: c})
 		}
 	}
@@ -160,7 +160,7 @@ type turn struct{ in, a, b [2]int }
 // are what the peers sent. same is how many of those bytes are equal: nothing can be said of what
 // follows.
 func (t *twin) turns(inA, inB []byte) (all []turn, same int) {
-	peer, guest := t.sides()
+	peer, vm := t.sides()
 	for same < len(inA) && same < len(inB) && inA[same] == inB[same] {
 		same++
 	}
@@ -177,12 +177,12 @@ func (t *twin) turns(inA, inB []byte) (all []turn, same int) {
 		case a[0][peer] > b[0][peer]:
 			b = b[1:]
 		default:
-			add(a[0][peer], a[0][guest], b[0][guest])
+			add(a[0][peer], a[0][vm], b[0][vm])
 			a, b = a[1:], b[1:]
 		}
 	}
 	if same == len(inA) && same == len(inB) {
-		add(same, t.a.sides[guest].size, t.b.sides[guest].size)
+		add(same, t.a.sides[vm].size, t.b.sides[vm].size)
 	}
 	return all, same
 }

@@ -84,8 +84,8 @@ const patience = time.Second
 
 // cutShort says that a machine had no time to send everything: the capture ended while the
 // connection was in use, or the machine's peer reset the connection.
-func (f *File) cutShort(c *Conn, peer, guest int) bool {
-	return c.sides[peer].end == endRST || c.sides[guest].end == endOpen && f.last.Sub(c.last) < patience
+func (f *File) cutShort(c *Conn, peer, vm int) bool {
+	return c.sides[peer].end == endRST || c.sides[vm].end == endOpen && f.last.Sub(c.last) < patience
 }
 
 // Read reads a capture in the format pcap or pcapng, compressed or not. It calls show again and

@@ -23,7 +23,7 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress), found
 		f    *File
 	}{{&opt.Primary, a}, {&opt.Secondary, b}} {
 		if !x.addr.IsValid() {
-			*x.addr = guestOf(x.f)
+			*x.addr = vmOf(x.f)
 		}
 		if !x.addr.IsValid() {
 			return nil, x.f.explainEmpty()
@@ -63,8 +63,8 @@ func Compare(a, b *File, opt capture.Options, show func(capture.Progress), found
 		t := &twins[i]
 		show(capture.Progress{What: "comparing", Share: float64(done) / float64(max(size, 1)), Size: size})
 		done += t.size()
-		peer, guest := t.sides()
-		t.cut = [2]bool{a.cutShort(t.a, peer, guest), b.cutShort(t.b, peer, guest)}
+		peer, vm := t.sides()
+		t.cut = [2]bool{a.cutShort(t.a, peer, vm), b.cutShort(t.b, peer, vm)}
 		sentA, err := a.load(t.a)
 		if err != nil {
 			return nil, err
@@ -115,7 +115,7 @@ const (
 
 // run compares one connection with its counterpart, and adds what it finds to r.
 func run(r *capture.Result, t *twin, sentA, sentB contents, tolerances []compare.Tolerance, found func(*report.Report)) {
-	peer, guest := t.sides()
+	peer, vm := t.sides()
 	turns, same := t.turns(sentA[peer], sentB[peer])
 	askedA, askedB := len(sentA[peer]), len(sentB[peer])
 	unfinished := askedA < askedB && same == askedA && t.cut[0] || askedB < askedA && same == askedB && t.cut[1]
@@ -131,12 +131,12 @@ func run(r *capture.Result, t *twin, sentA, sentB contents, tolerances []compare
 		r.Divergences++
 		r.ByCause[rep.Cause.Kind]++
 		at := int(uint32(d.Seq)-firstSeq-1) + d.Offset
-		r.Packets = append(r.Packets, [2]int{t.a.sides[guest].packet(at), t.b.sides[guest].packet(at - off)})
+		r.Packets = append(r.Packets, [2]int{t.a.sides[vm].packet(at), t.b.sides[vm].packet(at - off)})
 		rep.Number, rep.Timing = uint64(r.Divergences), report.Timing{}
 		found(rep)
 	})
 	l.open()
-	outA, outB := sentA[guest], sentB[guest]
+	outA, outB := sentA[vm], sentB[vm]
 	skipped := false // the rest of the last turn, because it began to differ
 	for _, x := range turns {
 		l.receive(sentA[peer][x.in[0]:x.in[1]], x.in[0], x.a[0])
@@ -157,7 +157,7 @@ func run(r *capture.Result, t *twin, sentA, sentB contents, tolerances []compare
 	if n := len(turns); n > 0 {
 		last := turns[n-1]
 		if last.in[1] == askedA && last.in[1] == askedB {
-			l.close(t.a.sides[guest].end, t.b.sides[guest].end, last.a[1], last.b[1]+l.off, last.in[1])
+			l.close(t.a.sides[vm].end, t.b.sides[vm].end, last.a[1], last.b[1]+l.off, last.in[1])
 		}
 		if missing := last.a[1] - (last.b[1] + l.off); missing < 0 && t.cut[0] || missing > 0 && t.cut[1] {
 			unfinished = true
@@ -213,9 +213,9 @@ func newLab(t *twin, rules []compare.Tolerance, diverged func(d *compare.Diverge
 	cfg := compare.Config{MaxFlows: 8, MaxPieces: 1024, Tolerances: rules, Context: report.CheckedContext, Key: [16]byte{1}}
 	l := &lab{e: compare.NewEngine(cfg), d: compare.NewDescriber(cfg), now: int64(time.Second), twin: t, diverged: diverged}
 	l.out = gopacket.NewSerializeBuffer()
-	l.guest, l.peer = t.a.Server, t.a.Client
+	l.vm, l.peer = t.a.Server, t.a.Client
 	if t.outgoing {
-		l.guest, l.peer = l.peer, l.guest
+		l.vm, l.peer = l.peer, l.vm
 	}
 	l.checkpoint()
 	return l

@@ -88,9 +88,9 @@ func convert(ctx context.Context, from, to string) (*capture.Converted, error) {
 	done := &capture.Converted{VM: h.VM, File: to}
 	w, err := NewWriter(out, fmt.Sprintf("VM %s, host %s", report.Clean(h.VM, 64), report.Clean(h.Host, 64)))
 	if err == nil {
-		_, done.Whole, err = recording.Frames(in, func(at time.Time, fromGuest bool, ether []byte) error {
+		_, done.Whole, err = recording.Frames(in, func(at time.Time, fromVM bool, ether []byte) error {
 			done.Frames++
-			return errors.Join(ctx.Err(), w.Frame(at, fromGuest, ether))
+			return errors.Join(ctx.Err(), w.Frame(at, fromVM, ether))
 		})
 		err = errors.Join(err, w.Close())
 	}

@@ -32,9 +32,9 @@ func NewWriter(out io.Writer, comment string) (*Writer, error) {
 }
 
 // Frame writes an Ethernet frame.
-func (w *Writer) Frame(at time.Time, fromGuest bool, ether []byte) error {
+func (w *Writer) Frame(at time.Time, fromVM bool, ether []byte) error {
 	ci := gopacket.CaptureInfo{Timestamp: at, CaptureLength: len(ether), Length: len(ether)}
-	if !fromGuest {
+	if !fromVM {
 		ci.InterfaceIndex = 1
 	}
 	return w.ng.WritePacket(ci, ether)

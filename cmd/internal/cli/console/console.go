@@ -20,8 +20,8 @@ import (
 	"colod/coordinator/client"
 )
 
-// Guest is the VM whose console is wanted, and the output of the command.
-type Guest struct {
+// VM is the VM whose console is wanted, and the output of the command.
+type VM struct {
 	Daemon   client.Socket
 	Name     string
 	Out, Err io.Writer
@@ -29,7 +29,7 @@ type Guest struct {
 
 // PrintLog prints the log of the VM's output. For a terminal it removes control sequences,
 // because a terminal answers some of them as if the user had typed.
-func (g *Guest) PrintLog(ctx context.Context, toTerminal bool) error {
+func (g *VM) PrintLog(ctx context.Context, toTerminal bool) error {
 	if !toTerminal {
 		return client.MarkUnreachable(g.Daemon.NewClient().ConsoleLog(ctx, g.Name, g.Out))
 	}
@@ -52,8 +52,8 @@ const (
 
 // Attach connects in and Out with the VM's serial console, and reconnects after a takeover. If
 // in is a terminal, it is in raw mode until the user leaves.
-func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
-	s := session{Guest: g, typed: make(chan []byte, 256), left: make(chan struct{})}
+func (g *VM) Attach(ctx context.Context, in io.Reader) error {
+	s := session{VM: g, typed: make(chan []byte, 256), left: make(chan struct{})}
 	f, ok := in.(*os.File)
 	s.tty = ok && term.IsTerminal(f.Fd())
 	ctx = api.WithContactNotice(ctx, func(isLost bool) { s.printNotice("%s", client.DescribeContact(isLost)) })
@@ -88,7 +88,7 @@ func (g *Guest) Attach(ctx context.Context, in io.Reader) error {
 
 // session is one user or program at a VM's console.
 type session struct {
-	*Guest
+	*VM
 	tty    bool
 	screen terminalState
 

@@ -21,7 +21,7 @@ func TestLeaveWhileReconnecting(t *testing.T) {
 	ln, err := net.Listen("unix", socket)
 	must.OK(t, err)
 	defer ln.Close()
-	s := session{Guest: &Guest{Daemon: client.Socket(socket), Name: "g", Out: io.Discard, Err: io.Discard}, tty: true, left: make(chan struct{})}
+	s := session{VM: &VM{Daemon: client.Socket(socket), Name: "g", Out: io.Discard, Err: io.Discard}, tty: true, left: make(chan struct{})}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	go func() {

@@ -55,7 +55,7 @@ func TestRefusedViewerIsClosed(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must.OK(t, err)
 	var messages strings.Builder
-	g := Guest{Daemon: client.Socket(filepath.Join(t.TempDir(), "absent")), Name: "g", Err: &messages}
+	g := VM{Daemon: client.Socket(filepath.Join(t.TempDir(), "absent")), Name: "g", Err: &messages}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- g.ServeScreen(ctx, foreignListener{ln}, nil) }()

@@ -63,7 +63,7 @@ func FindViewer(at *net.TCPAddr) (*exec.Cmd, error) {
 
 // ServeScreen connects each of the caller's viewers with the VM's screen, until ctx ends. If
 // viewer is not nil, it starts that program, and returns when the user closes it.
-func (g *Guest) ServeScreen(ctx context.Context, ln net.Listener, viewer *exec.Cmd) error {
+func (g *VM) ServeScreen(ctx context.Context, ln net.Listener, viewer *exec.Cmd) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -101,7 +101,7 @@ func (g *Guest) ServeScreen(ctx context.Context, ln net.Listener, viewer *exec.C
 }
 
 // runViewer runs the viewer, and starts it again if it ended because the primary hung up.
-func (g *Guest) runViewer(ctx context.Context, viewer *exec.Cmd, lost <-chan struct{}) {
+func (g *VM) runViewer(ctx context.Context, viewer *exec.Cmd, lost <-chan struct{}) {
 	for {
 		cmd := exec.CommandContext(ctx, viewer.Path, viewer.Args[1:]...)
 		cmd.Stderr = g.Err
@@ -124,7 +124,7 @@ func (g *Guest) runViewer(ctx context.Context, viewer *exec.Cmd, lost <-chan str
 const primaryTimeout = 30 * time.Second
 
 // relayScreen connects a viewer with the screen. It reports whether the primary hung up first.
-func (g *Guest) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
+func (g *VM) relayScreen(ctx context.Context, viewer net.Conn) (lost bool) {
 	defer viewer.Close()
 	wait, cancel := context.WithTimeout(ctx, primaryTimeout)
 	defer cancel()

@@ -85,7 +85,7 @@ func TestAdopt(t *testing.T) {
 		t.Fatal(err)
 	}
 	monitor := handMade(t, l, lab.HostA, wanted.Arguments)
-	if err := l.AwaitGuest(ctx); err != nil {
+	if err := l.AwaitVM(ctx); err != nil {
 		t.Fatal(err)
 	}
 	s := begin(t, l, working, ordinary()...)

@@ -209,7 +209,7 @@ func startAdviceLab(t *testing.T, name string, opt lab.Options, shell ...string)
 	// busy machine.
 	opt.Hold, opt.Unaided, opt.Timeout = longHold, true, 3*time.Second
 	a := &adviceLab{reportLab{t: t, Lab: up(t, name, opt)}, shell}
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: image.GuestIPv4})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: image.IPv4})
 	proxy.Transport = &http.Transport{DialContext: (&clientDialer{l: a.Lab}).DialContext, MaxIdleConnsPerHost: 8}
 	front := &httptest.Server{Listener: a.listen("127.0.0.1:8443"), Config: &http.Server{Handler: proxy}}
 	front.StartTLS()
@@ -240,7 +240,7 @@ func startSmallForAdvice(t *testing.T) *adviceLab {
 	}))
 	t.Cleanup(func() { names.Close() })
 	go serveNames(names)
-	inGuest(t, a.Lab, fmt.Sprintf(installApp, lab.ClientIPv4, readFile("testdata/advice-app.sh")))
+	inVM(t, a.Lab, fmt.Sprintf(installApp, lab.ClientIPv4, readFile("testdata/advice-app.sh")))
 	return a
 }
 
@@ -300,7 +300,7 @@ func startDebianForAdvice(t *testing.T, more ...string) *adviceLab {
 	runProgram(t, "debugfs", "-w", "-f", edits, fmt.Sprintf("%s?offset=%d", disk, sector*512))
 	a := startAdviceLab(t, "advdeb", lab.Options{Own: &lab.Own{Image: disk}, Memory: "512M"},
 		"chroot", filepath.Join(dir, "root"), "env", "-i", "PATH=/usr/sbin:/usr/bin", "HOME=/root",
-		"PGHOST="+image.GuestIPv4, "PGUSER=postgres", "PGDATABASE=postgres", "PGPASSWORD=app", "PGSSLMODE=disable")
+		"PGHOST="+image.IPv4, "PGUSER=postgres", "PGDATABASE=postgres", "PGPASSWORD=app", "PGSSLMODE=disable")
 	a.runScript(prepareDebianClients, 0)
 	return a
 }

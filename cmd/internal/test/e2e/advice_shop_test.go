@@ -25,7 +25,7 @@ type customers struct {
 }
 
 func (c *customers) ask(method, path, session string) (*http.Response, []byte) {
-	req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+image.GuestIPv4+":8000"+path, nil)
+	req, err := http.NewRequestWithContext(c.t.Context(), method, "http://"+image.IPv4+":8000"+path, nil)
 	must.OK(c.t, err)
 	req.AddCookie(&http.Cookie{Name: "session", Value: session})
 	resp, err := c.client.Do(req)

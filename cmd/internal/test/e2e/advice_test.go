@@ -94,7 +94,7 @@ var smallCases = []adviceCase{
 		[]string{report.KindDNSID},
 		trial{work: `app use-name`},
 		[]trial{{name: "cache the name", work: `app use-name`,
-			prepare: func(a *adviceLab) { inGuest(a.t, a.Lab, "echo 127.0.0.1 service.example >>/etc/hosts") }}},
+			prepare: func(a *adviceLab) { inVM(a.t, a.Lab, "echo 127.0.0.1 service.example >>/etc/hosts") }}},
 	}, {
 		[]string{report.KindEphemeralPort},
 		trial{work: `app new-connections`},

@@ -34,7 +34,7 @@ func askAgentAfterReboot(t *testing.T, isConfigured bool) {
 	// clock.
 	answers := func(when string) *lab.Status {
 		t.Helper()
-		if out, err := l.Command(ctx, lab.Client, "curl", "-sSf", "-d", "", "http://"+image.GuestIPv4+"/agent").CombinedOutput(); err != nil {
+		if out, err := l.Command(ctx, lab.Client, "curl", "-sSf", "-d", "", "http://"+image.IPv4+"/agent").CombinedOutput(); err != nil {
 			t.Fatalf("%s the guest does not load the driver: %v: %s\n%s", when, err, out, l.Logs(40))
 		}
 		for start := time.Now(); ; time.Sleep(200 * time.Millisecond) {
@@ -59,7 +59,7 @@ func askAgentAfterReboot(t *testing.T, isConfigured bool) {
 	if err := l.Operate(ctx, st.Speaker, "reset", st.Pair); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.AwaitGuest(ctx); err != nil {
+	if err := l.AwaitVM(ctx); err != nil {
 		t.Fatal(err)
 	}
 	checkpoint()

@@ -30,9 +30,9 @@ func TestCare(t *testing.T) {
 	l := up(t, "care", lab.Options{Disk: "64M", NoRestart: true, Screen: true, MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}}})
 	// Each number is on the first disk before it is on the second, and on the second before the
 	// next one is on the first.
-	inGuest(t, l, "mkdir -p /mnt && mount /dev/vdb /mnt && touch /data/log /mnt/log && dd if=/dev/urandom of=/mnt/bulk bs=64k count=128 && sync")
-	inGuest(t, l, "(n=0; while :; do n=$((n+1)); echo $n >> /data/log; sync; echo $n >> /mnt/log; sync; done) </dev/null >/dev/null 2>&1 & echo $! > /writer")
-	inGuest(t, l, "while [ $(wc -l < /mnt/log) -lt 2 ]; do sleep 0.1; done")
+	inVM(t, l, "mkdir -p /mnt && mount /dev/vdb /mnt && touch /data/log /mnt/log && dd if=/dev/urandom of=/mnt/bulk bs=64k count=128 && sync")
+	inVM(t, l, "(n=0; while :; do n=$((n+1)); echo $n >> /data/log; sync; echo $n >> /mnt/log; sync; done) </dev/null >/dev/null 2>&1 & echo $! > /writer")
+	inVM(t, l, "while [ $(wc -l < /mnt/log) -lt 2 ]; do sleep 0.1; done")
 	defer func() {
 		if t.Failed() {
 			t.Logf("logs of the nodes:\n%s", l.Logs(60))
@@ -115,8 +115,8 @@ func TestCare(t *testing.T) {
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}
-	inGuest(t, l, "kill $(cat /writer); sleep 0.2; umount /mnt && dd if=/dev/urandom of=/dev/vdb bs=64k seek=100 count=8 && dd if=/dev/zero of=/dev/vdb bs=64k count=2 && sync")
-	sum, _, _ := strings.Cut(inGuest(t, l, "sha256sum /dev/vdb"), " ")
+	inVM(t, l, "kill $(cat /writer); sleep 0.2; umount /mnt && dd if=/dev/urandom of=/dev/vdb bs=64k seek=100 count=8 && dd if=/dev/zero of=/dev/vdb bs=64k count=2 && sync")
+	sum, _, _ := strings.Cut(inVM(t, l, "sha256sum /dev/vdb"), " ")
 	if got := sumOf(t, increment(before.Speaker, "backup after the takeover").Files[1].Path); got != sum {
 		t.Errorf("the second disk is restored with the checksum %s, and the guest has read %s", got, sum)
 	}

@@ -14,7 +14,7 @@ import (
 func ordinary() []client.Load {
 	return []client.Load{
 		{Kind: client.Echo, Name: "echo", Rate: 40 << 10},
-		{Kind: client.Echo, Name: "echo over IPv6", Host: image.GuestIPv6, Rate: 40 << 10},
+		{Kind: client.Echo, Name: "echo over IPv6", Host: image.IPv6, Rate: 40 << 10},
 		{Kind: client.Redis, Name: "redis", Rate: 10},
 	}
 }

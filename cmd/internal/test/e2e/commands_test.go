@@ -240,7 +240,7 @@ func (a *admin) checkWrites() {
 func (a *admin) exchangeValue() (old int, err error) {
 	ctx, cancel := context.WithTimeout(a.t.Context(), 500*time.Millisecond) // a booting VM misses the first SYN
 	defer cancel()
-	conn, err := a.l.DialGuest(ctx, 6379)
+	conn, err := a.l.DialVM(ctx, 6379)
 	if err != nil {
 		return 0, err
 	}

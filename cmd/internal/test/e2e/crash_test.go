@@ -27,7 +27,7 @@ func TestRebootAfterCrash(t *testing.T) {
 func crash(ctx context.Context, t *testing.T, l *lab.Lab, kind, command, id string) string {
 	t.Helper()
 	before := status(t, l)
-	inGuest(t, l, "echo 0 > /proc/sys/kernel/panic; "+command) // this VM would reboot at once, ordinary ones do not
+	inVM(t, l, "echo 0 > /proc/sys/kernel/panic; "+command) // this VM would reboot at once, ordinary ones do not
 	start := time.Now()
 	st := before
 	for len(st.Crashes) == 0 || st.Crashes[0].ID == id || st.Halted != "" {
@@ -38,7 +38,7 @@ func crash(ctx context.Context, t *testing.T, l *lab.Lab, kind, command, id stri
 		st = status(t, l)
 	}
 	rebooted := time.Since(start)
-	if err := l.AwaitGuest(ctx); err != nil {
+	if err := l.AwaitVM(ctx); err != nil {
 		t.Fatalf("%v\n%s", err, l.Logs(40))
 	}
 	served := time.Since(start)

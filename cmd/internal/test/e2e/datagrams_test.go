@@ -48,7 +48,7 @@ func TestNoDatagramIsLost(t *testing.T) {
 func echoDatagrams(t *testing.T, l *lab.Lab, during string, more func() bool) {
 	t.Helper()
 	var c net.Conn
-	must.OK(t, l.In(lab.Client, func() (err error) { c, err = net.Dial("udp", net.JoinHostPort(l.GuestIPv4(), "7")); return err }))
+	must.OK(t, l.In(lab.Client, func() (err error) { c, err = net.Dial("udp", net.JoinHostPort(l.IPv4OfVM(), "7")); return err }))
 	inFlight, answers := make(chan struct{}, 100), map[uint32]int{}
 	var reader sync.WaitGroup
 	reader.Go(func() {

@@ -222,7 +222,7 @@ func (f *faultLab) ssh(t *testing.T, command string) *exec.Cmd {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	cmd := f.Command(ctx, lab.Client, append(append([]string{"ssh"}, client.SSHArgs(f.SSHKey(), f.KnownHosts())...), "root@"+image.GuestIPv4, command)...)
+	cmd := f.Command(ctx, lab.Client, append(append([]string{"ssh"}, client.SSHArgs(f.SSHKey(), f.KnownHosts())...), "root@"+image.IPv4, command)...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -472,7 +472,7 @@ func (f *faultLab) uselessImages(t *testing.T, primary, secondary string) {
 }
 
 // echo asks the VM for a sign of life.
-func (f *faultLab) echo() error { return f.AwaitGuest(context.Background()) }
+func (f *faultLab) echo() error { return f.AwaitVM(context.Background()) }
 
 // judge ends everything at once and looks at both images.
 func (f *faultLab) judge(t *testing.T) {

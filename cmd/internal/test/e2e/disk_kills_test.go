@@ -150,7 +150,7 @@ func startChain(t *testing.T, l *lab.Lab) (awaitWrites func() int64) {
 	must.OK(t, err)
 	defer binary.Close()
 	ssh := append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...)
-	cmd := l.Command(t.Context(), lab.Client, append(ssh, "root@"+image.GuestIPv4, "cat >/tmp/chain && chmod +x /tmp/chain && /tmp/chain /dev/vdb")...)
+	cmd := l.Command(t.Context(), lab.Client, append(ssh, "root@"+image.IPv4, "cat >/tmp/chain && chmod +x /tmp/chain && /tmp/chain /dev/vdb")...)
 	out, err := cmd.StdoutPipe()
 	must.OK(t, err)
 	cmd.Stdin, cmd.Stderr = binary, cmd.Stdout

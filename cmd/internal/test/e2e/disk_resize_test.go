@@ -30,7 +30,7 @@ func TestDiskResize(t *testing.T) {
 	has := func(sectors ...int) {
 		t.Helper()
 		want := fmt.Sprintf("%d\n%d\n", sectors[0], sectors[1])
-		if got := inGuest(t, l, "cat /sys/block/vda/size /sys/block/vdb/size"); got != want {
+		if got := inVM(t, l, "cat /sys/block/vda/size /sys/block/vdb/size"); got != want {
 			t.Fatalf("the guest's disks have %q sectors, want %q", got, want)
 		}
 	}
@@ -45,13 +45,13 @@ func TestDiskResize(t *testing.T) {
 	larger := func(when string, want bool) {
 		t.Helper()
 		var kib int
-		if _, err := fmt.Sscan(inGuest(t, l, "awk '/MemTotal/ {print $2}' /proc/meminfo"), &kib); err != nil || kib > 256<<10 != want {
+		if _, err := fmt.Sscan(inVM(t, l, "awk '/MemTotal/ {print $2}' /proc/meminfo"), &kib); err != nil || kib > 256<<10 != want {
 			t.Fatalf("%s: the guest has %d KiB of memory, more than 256 MiB is %v; %v", when, kib, want, err)
 		}
 	}
 	const write = "exec 2> /dev/null; dd if=/dev/urandom of=/tmp/r bs=1M count=1 && dd if=/tmp/r of=/dev/vdb bs=1M seek=%d && sync && md5sum < /tmp/r"
 	const read = "exec 2> /dev/null; echo 3 > /proc/sys/vm/drop_caches; dd if=/dev/vdb bs=1M skip=%d count=1 | md5sum"
-	old := inGuest(t, l, fmt.Sprintf(write, 31))
+	old := inVM(t, l, fmt.Sprintf(write, 31))
 	has(64<<11, 32<<11)
 	before := status(t, l)
 	first := other(before.Speaker)
@@ -60,7 +60,7 @@ func TestDiskResize(t *testing.T) {
 			t.Fatal(err)
 		}
 		if host == first {
-			if err := l.ResizeGuest(host, "320M"); err != nil {
+			if err := l.ResizeVM(host, "320M"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -77,7 +77,7 @@ func TestDiskResize(t *testing.T) {
 	}
 	says(before.Speaker, "disk 1 of the running guest was enlarged from 32M to 80M")
 	has(96<<11, 80<<11)
-	grown := inGuest(t, l, fmt.Sprintf(write, 79))
+	grown := inVM(t, l, fmt.Sprintf(write, 79))
 	if err := l.Checkpoint(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestDiskResize(t *testing.T) {
 	awaitPrimary(t, l, before)
 	has(96<<11, 80<<11)
 	for at, want := range map[int]string{31: old, 79: grown} {
-		if got := inGuest(t, l, fmt.Sprintf(read, at)); got != want {
+		if got := inVM(t, l, fmt.Sprintf(read, at)); got != want {
 			t.Errorf("the guest reads %s at %d MiB, want %s", got, at, want)
 		}
 	}
@@ -97,7 +97,7 @@ func TestDiskResize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := l.AwaitGuest(t.Context()); err != nil {
+	if err := l.AwaitVM(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	again(t, l)
@@ -150,7 +150,7 @@ func TestDiskResizeAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, want := inGuest(t, l, "cat /sys/block/vda/size"), fmt.Sprintln(128<<11); got != want {
+	if got, want := inVM(t, l, "cat /sys/block/vda/size"), fmt.Sprintln(128<<11); got != want {
 		t.Fatalf("the guest's disk has %q sectors, want %q", got, want)
 	}
 	if err := l.ResizeDisks(away, "128M"); err != nil {
@@ -199,7 +199,7 @@ func resizeInterrupted(t *testing.T, l *lab.Lab, here, away string) {
 	if err := l.AwaitState(t.Context(), "protected"); err != nil {
 		t.Fatal(err)
 	}
-	inGuest(t, l, "echo 3 > /proc/sys/vm/drop_caches && dd if=/dev/vda of=/dev/null bs=1M && date > /data/after && sync")
+	inVM(t, l, "echo 3 > /proc/sys/vm/drop_caches && dd if=/dev/vda of=/dev/null bs=1M && date > /data/after && sync")
 }
 
 // untilPaused is a monitor of a colod that dies after it has moved the paused VM off its disk.

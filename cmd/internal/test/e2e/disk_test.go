@@ -38,8 +38,8 @@ func TestDisk(t *testing.T) {
 		Disk:   "64M", Encryption: "tls", Differences: "64M", NoRestart: true,
 		MoreDisks: []lab.Disk{{Size: "32M", Kind: "replicated"}, {Size: "1M", Kind: "shared", Image: pool}},
 	})
-	inGuest(t, l, "mkdir -p /mnt && mount /dev/vdb /mnt")
-	inGuest(t, l, "while sleep 0.3; do echo 1 > /proc/sys/vm/drop_caches; md5sum < /dev/sr0 >> /tmp/cd; done < /dev/null > /dev/null 2>&1 &")
+	inVM(t, l, "mkdir -p /mnt && mount /dev/vdb /mnt")
+	inVM(t, l, "while sleep 0.3; do echo 1 > /proc/sys/vm/drop_caches; md5sum < /dev/sr0 >> /tmp/cd; done < /dev/null > /dev/null 2>&1 &")
 	loads := []client.Load{
 		{Kind: client.Redis, Name: "one", Size: 1, Rate: 20}, {Kind: client.Redis, Name: "many", Size: 8, Rate: 4},
 		{Kind: client.Echo, Rate: 10 << 10},
@@ -54,7 +54,7 @@ func TestDisk(t *testing.T) {
 			victim = other(victim)
 		}
 		gap, longest := watchedDisk(t, l, loads, answered, func() {
-			inGuest(t, l, fmt.Sprintf("echo round %d >> /mnt/log && sync", i))
+			inVM(t, l, fmt.Sprintf("echo round %d >> /mnt/log && sync", i))
 			fault(t, l, lab.KillQEMU, victim)
 			start := time.Now()
 			awaitPrimary(t, l, before)
@@ -72,10 +72,10 @@ func TestDisk(t *testing.T) {
 		}
 		gaps = append(gaps, gap)
 		t.Logf("round %d: %s lost %s: %.0f ms until an answer, longest pause %.0f ms, protected after %.1f s, answered %v", i, before.Speaker, victim, gap, longest, protect[i], answered)
-		if got := inGuest(t, l, "wc -l < /mnt/log; echo > /dev/vdc; head -c 21 /dev/vdc"); !strings.Contains(got, fmt.Sprint(i+1, "\n")) || !strings.Contains(got, "what both nodes have") {
+		if got := inVM(t, l, "wc -l < /mnt/log; echo > /dev/vdc; head -c 21 /dev/vdc"); !strings.Contains(got, fmt.Sprint(i+1, "\n")) || !strings.Contains(got, "what both nodes have") {
 			t.Errorf("the other disks have %q", got)
 		}
-		if got, want := inGuest(t, l, "rm /tmp/cd; while ! [ -s /tmp/cd ]; do sleep 0.1; done; cat /tmp/cd"), fmt.Sprintf("%x  -\n", md5.Sum(content[:366<<10])); got != want {
+		if got, want := inVM(t, l, "rm /tmp/cd; while ! [ -s /tmp/cd ]; do sleep 0.1; done; cat /tmp/cd"), fmt.Sprintf("%x  -\n", md5.Sum(content[:366<<10])); got != want {
 			t.Errorf("the guest reads %q from its CD, want %q", got, want)
 		}
 		if out, err := exec.Command("qemu-io", "-f", "raw", "-c", "write 0 512", pool).CombinedOutput(); err == nil || !strings.Contains(string(out), "lock") {

@@ -38,8 +38,8 @@ func TestDiskVerify(t *testing.T) {
 		}
 		return v
 	}
-	sum := inGuest(t, l, "head -c 1048576 /dev/urandom > /tmp/r; dd if=/tmp/r of=/dev/vdb bs=64k seek=160 2> /tmp/err || cat /tmp/err; sync; md5sum < /tmp/r")
-	inGuest(t, l, "(n=0; while ! [ -e /tmp/enough ]; do n=$(((n + 7) % 64)); dd if=/dev/urandom of=/dev/vdb bs=64k count=16 seek=$n; sync; done; rm /tmp/enough) < /dev/null > /dev/null 2>&1 &")
+	sum := inVM(t, l, "head -c 1048576 /dev/urandom > /tmp/r; dd if=/tmp/r of=/dev/vdb bs=64k seek=160 2> /tmp/err || cat /tmp/err; sync; md5sum < /tmp/r")
+	inVM(t, l, "(n=0; while ! [ -e /tmp/enough ]; do n=$(((n + 7) % 64)); dd if=/dev/urandom of=/dev/vdb bs=64k count=16 seek=$n; sync; done; rm /tmp/enough) < /dev/null > /dev/null 2>&1 &")
 	if !strings.HasSuffix(sum, "  -\n") || strings.Count(sum, "\n") != 1 {
 		t.Fatalf("the guest cannot write: %s", sum)
 	}
@@ -78,7 +78,7 @@ func TestDiskVerify(t *testing.T) {
 	if now := status(t, l); now.Speaker != secondary || now.Disks.Damaged != "" {
 		t.Errorf("after the switchover: %s, %+v", now.Speaker, now.Disks)
 	}
-	got := inGuest(t, l, "touch /tmp/enough; while [ -e /tmp/enough ]; do sleep 0.1; done; sync; echo 3 > /proc/sys/vm/drop_caches; dd if=/dev/vdb bs=64k skip=160 count=16 2> /dev/null | md5sum")
+	got := inVM(t, l, "touch /tmp/enough; while [ -e /tmp/enough ]; do sleep 0.1; done; sync; echo 3 > /proc/sys/vm/drop_caches; dd if=/dev/vdb bs=64k skip=160 count=16 2> /dev/null | md5sum")
 	if got != sum {
 		t.Errorf("the guest reads %s, and wrote %s", got, sum)
 	}

@@ -106,7 +106,7 @@ func plugIn(t *testing.T, vm ordinaryVM) *dongle {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-	there := []string{"-o", "HostName=" + lab.ClientIPv4, "-o", "Port=2222", "-o", "HostKeyAlias=" + image.GuestIPv4}
+	there := []string{"-o", "HostName=" + lab.ClientIPv4, "-o", "Port=2222", "-o", "HostKeyAlias=" + image.IPv4}
 	export, err := transcript.ReadRecipe(pageOfDongles, "usb-export")
 	if err != nil {
 		t.Fatal(err)

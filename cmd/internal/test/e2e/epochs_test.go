@@ -16,7 +16,7 @@ import (
 func TestSecondaryRunsInEpochs(t *testing.T) {
 	beside(t)
 	l := up(t, "runs", lab.Options{Mode: "epoch", Interval: 500 * time.Millisecond})
-	redis, err := l.DialGuest(t.Context(), 6379)
+	redis, err := l.DialVM(t.Context(), 6379)
 	must.OK(t, err)
 	defer redis.Close()
 	_, err = fmt.Fprint(redis, "EVAL \"while true do end\" 0\r\n")

@@ -25,7 +25,7 @@ func TestClientsNeedNoRetransmission(t *testing.T) {
 			t.Logf("logs of the nodes:\n%s", l.Logs(60))
 		}
 	})
-	servers := []netip.Addr{netip.MustParseAddr(l.GuestIPv4()), netip.MustParseAddr(lab.CardIPv4(1))}
+	servers := []netip.Addr{netip.MustParseAddr(l.IPv4OfVM()), netip.MustParseAddr(lab.CardIPv4(1))}
 	connect := func() (conns []*net.TCPConn) {
 		for _, server := range servers {
 			must.OK(t, l.In(lab.Client, func() error {

@@ -21,8 +21,8 @@ import (
 // it compares the last quarter of the run with the second.
 func TestNothingGrows(t *testing.T) {
 	beside(t)
-	const guestMiB, looks = 256, 100
-	l := up(t, "growth", lab.Options{Memory: fmt.Sprint(guestMiB, "M"), Disk: "64M", Timeout: 5 * time.Second})
+	const vmMiB, looks = 256, 100
+	l := up(t, "growth", lab.Options{Memory: fmt.Sprint(vmMiB, "M"), Disk: "64M", Timeout: 5 * time.Second})
 	first := awaitRoles(t, l, "", "")
 	s := begin(t, l, working, client.Load{Kind: client.Random, Size: 700, Rate: 100}, client.Load{Kind: client.Redis, Size: 1, Rate: 2})
 	checkpoints := rounds(600, 100_000)
@@ -36,7 +36,7 @@ func TestNothingGrows(t *testing.T) {
 			must.OK(t, err)
 			note := func(what string, n int) { series[role+"'s "+what] = append(series[role+"'s "+what], n) }
 			for name, pid := range map[string]int{"daemon": daemon, "QEMU": qemu} {
-				note(name+", KiB", measureHeap(t, pid, map[string]int{"QEMU": guestMiB << 10}[name]))
+				note(name+", KiB", measureHeap(t, pid, map[string]int{"QEMU": vmMiB << 10}[name]))
 				note(name+", descriptors", countEntries(t, fmt.Sprintf("/proc/%d/fd", pid)))
 				note(name+", threads", countEntries(t, fmt.Sprintf("/proc/%d/task", pid)))
 			}
@@ -85,8 +85,8 @@ func awaitCheckpoints(t *testing.T, l *lab.Lab, first *lab.Status, n uint64) *la
 }
 
 // measureHeap returns the KiB of anonymous memory that a process uses, in RAM or swap. It leaves
-// out translated code, and mappings of guestKiB, such as the VM's memory.
-func measureHeap(t *testing.T, pid, guestKiB int) (kib int) {
+// out translated code, and mappings of vmKiB, such as the VM's memory.
+func measureHeap(t *testing.T, pid, vmKiB int) (kib int) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
 	must.OK(t, err)
 	counts := false
@@ -100,7 +100,7 @@ func measureHeap(t *testing.T, pid, guestKiB int) (kib int) {
 		case !strings.HasSuffix(f[0], ":"): // a mapping begins
 			counts = !strings.Contains(f[1], "x")
 		case f[0] == "Size:":
-			counts = counts && n != guestKiB
+			counts = counts && n != vmKiB
 		case counts && (f[0] == "Anonymous:" || f[0] == "Swap:"):
 			kib += n
 		}

@@ -22,15 +22,15 @@ func TestDiskHalfCopyIsKept(t *testing.T) {
 	source, target := l.MoreImage(a, 0), l.MoreImage(b, 0)
 	hasMarker := func(path string) bool { return strings.Contains(readFile(path), marker) }
 
-	inGuest(t, l, "echo OLD | dd of=/dev/vdb conv=fsync")
+	inVM(t, l, "echo OLD | dd of=/dev/vdb conv=fsync")
 	backup := readFile(source) // the disk has no file system, so nothing else writes to it
-	inGuest(t, l, "echo "+marker+" | dd of=/dev/vdb conv=fsync")
+	inVM(t, l, "echo "+marker+" | dd of=/dev/vdb conv=fsync")
 	must.OK(t, l.Checkpoint(t.Context()))
 	must.Come(t, "the marker on b", func() bool { return hasMarker(target) })
 
 	fault(t, l, lab.KillHost, b)
 	awaitAlone(t, l, a)
-	inGuest(t, l, "dd if=/dev/urandom of=/dev/vdb bs=1M seek=1 count=30 conv=fsync")
+	inVM(t, l, "dd if=/dev/urandom of=/dev/vdb bs=1M seek=1 count=30 conv=fsync")
 	undo, err := l.SlowWire(t.Context(), "10mbit") // the copy would take 25 s
 	must.OK(t, err)
 	before := readFile(target)

@@ -30,11 +30,11 @@ func TestOrderlyReboot(t *testing.T) {
 	must.OK(t, err)
 	l := up(t, "reboot", lab.Options{Disk: "64M"})
 	before := awaitRoles(t, l, "", "")
-	inGuest(t, l, "echo unsynced >/data/note; touch /booted")
+	inVM(t, l, "echo unsynced >/data/note; touch /booted")
 	runRecipe(t, l, before.Standby, reboot, "now runs on host "+before.Speaker)
-	must.OK(t, l.AwaitGuest(t.Context()))
+	must.OK(t, l.AwaitVM(t.Context()))
 	awaitRoles(t, l, before.Speaker, before.Standby)
-	if got := inGuest(t, l, "cat /data/note; test ! -e /booted || echo not booted"); strings.TrimSpace(got) != "unsynced" {
+	if got := inVM(t, l, "cat /data/note; test ! -e /booted || echo not booted"); strings.TrimSpace(got) != "unsynced" {
 		t.Errorf("after the reboot: %q", got)
 	}
 }

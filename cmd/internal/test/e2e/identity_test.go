@@ -30,7 +30,7 @@ func awaitStatus(t *testing.T, l *lab.Lab, host, what string, holds func(*lab.St
 func awaitAlone(t *testing.T, l *lab.Lab, host string) {
 	t.Helper()
 	awaitStatus(t, l, host, "the VM", func(st *lab.Status) bool { return st.State == "solo" })
-	must.OK(t, l.AwaitGuest(t.Context()))
+	must.OK(t, l.AwaitVM(t.Context()))
 }
 
 // copyTree makes to a copy of from.
@@ -55,7 +55,7 @@ func TestRestoredWitness(t *testing.T) {
 
 	cutPower(t, l, nil, lab.HostA)
 	awaitAlone(t, l, lab.HostB)
-	inGuest(t, l, "echo FRIDAY >/data/friday; sync")
+	inVM(t, l, "echo FRIDAY >/data/friday; sync")
 	cutPower(t, l, nil, lab.HostB)
 	fault(t, l, lab.StopWitness, "")
 	copyTree(t, backup, data)
@@ -82,8 +82,8 @@ func TestRestoredWitness(t *testing.T) {
 	if st := awaitRoles(t, l, lab.HostB, lab.HostA); st.Disks.Parted != "" {
 		t.Errorf("after the choice: %s", st.Disks.Parted)
 	}
-	must.OK(t, l.AwaitGuest(t.Context()))
-	if got := inGuest(t, l, "cat /data/friday"); !strings.Contains(got, "FRIDAY") {
+	must.OK(t, l.AwaitVM(t.Context()))
+	if got := inVM(t, l, "cat /data/friday"); !strings.Contains(got, "FRIDAY") {
 		t.Errorf("the VM reads %q", got)
 	}
 }
@@ -94,7 +94,7 @@ func TestReplacedHost(t *testing.T) {
 	beside(t)
 	l := up(t, "oldhost", lab.Options{Witness: "etcd", Members: 1, Disk: "32M"})
 	awaitRoles(t, l, lab.HostA, lab.HostB)
-	inGuest(t, l, "echo JANUARY >/data/file; sync")
+	inVM(t, l, "echo JANUARY >/data/file; sync")
 	must.OK(t, l.Operate(t.Context(), lab.HostA, "shutdown", "guest"))
 	awaitStatus(t, l, lab.HostB, "the end", func(st *lab.Status) bool { return st.State == "stopped" && st.Speaker == "" })
 
@@ -111,7 +111,7 @@ func TestReplacedHost(t *testing.T) {
 	}
 	must.OK(t, l.Operate(t.Context(), lab.HostA, "start", "guest"))
 	awaitRoles(t, l, lab.HostB, lab.HostA)
-	must.OK(t, l.AwaitGuest(t.Context()))
+	must.OK(t, l.AwaitVM(t.Context()))
 	must.OK(t, l.Operate(t.Context(), lab.HostB, "migrate", "guest"))
 	before := awaitRoles(t, l, lab.HostA, lab.HostB)
 
@@ -135,7 +135,7 @@ func TestReplacedHost(t *testing.T) {
 	if said := askOld("start", "guest", "--force", "--yes"); !strings.Contains(said, "this machine was replaced") {
 		t.Errorf("a forced start on the old machine: %s", said)
 	}
-	if got := inGuest(t, l, "cat /data/file"); !strings.Contains(got, "JANUARY") {
+	if got := inVM(t, l, "cat /data/file"); !strings.Contains(got, "JANUARY") {
 		t.Errorf("the VM reads %q", got)
 	}
 	if now := status(t, l); now.Generation != before.Generation || !replicating(now) {

@@ -43,7 +43,7 @@ func TestLarge(t *testing.T) {
 		t.Logf("first copy: %d MiB in %.1f s; %s", c.Bytes>>20, float64(c.Took)/1000, peaks(t, l))
 	}
 	const each = "for d in b c d e f g h; do "
-	inGuest(t, l, each+"echo this is disk $d > /dev/vd$d; done; sync")
+	inVM(t, l, each+"echo this is disk $d > /dev/vd$d; done; sync")
 
 	var loads []client.Load
 	for card := range 4 {
@@ -78,7 +78,7 @@ func TestLarge(t *testing.T) {
 	} else {
 		t.Logf("protected again after %.1f s, %d MiB copied; last word on the copy %s; %s", time.Since(began).Seconds(), c.Bytes>>20, said, peaks(t, l))
 	}
-	for i, line := range strings.Split(strings.TrimSpace(inGuest(t, l, each+"head -n 1 /dev/vd$d; done")), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(inVM(t, l, each+"head -n 1 /dev/vd$d; done")), "\n") {
 		if want := fmt.Sprintf("this is disk %c", 'b'+i); line != want {
 			t.Errorf("disk %d has %q, want %q", i+1, line, want)
 		}

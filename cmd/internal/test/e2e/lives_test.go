@@ -174,7 +174,7 @@ func startSaving(t *testing.T, l *lab.Lab) *saving {
 		for ctx.Err() == nil && !s.lost.Load() {
 			var conn net.Conn
 			if err := l.In(lab.Client, func() (err error) {
-				conn, err = (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", net.JoinHostPort(image.GuestIPv4, "6379"))
+				conn, err = (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", net.JoinHostPort(image.IPv4, "6379"))
 				return err
 			}); err == nil {
 				s.save(ctx, conn)

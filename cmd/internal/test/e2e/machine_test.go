@@ -36,9 +36,9 @@ func TestMachineIsChosenAtBoot(t *testing.T) {
 	}
 	check := func(when string) {
 		t.Helper()
-		must.OK(t, l.AwaitGuest(ctx))
+		must.OK(t, l.AwaitVM(ctx))
 		must.OK(t, l.AwaitState(ctx, "protected"))
-		run(lab.Client, "curl", "-sSf", "-m", "60", "-o", "/dev/null", "http://"+image.GuestIPv4+"/static/100000")
+		run(lab.Client, "curl", "-sSf", "-m", "60", "-o", "/dev/null", "http://"+image.IPv4+"/static/100000")
 		for _, host := range l.Hosts() {
 			pid, err := l.FindQEMU(host)
 			must.OK(t, err)

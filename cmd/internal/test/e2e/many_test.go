@@ -51,7 +51,7 @@ func TestEightVMs(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	l := up(t, "eight", lab.Options{VMs: 8, Defaults: true, Disk: "64M", Wire: "1gbit", Timeout: timeout})
 	var loads []client.Load
-	for _, g := range lab.ListGuests(l) {
+	for _, g := range lab.ListVMs(l) {
 		loads = append(loads, client.Load{Kind: client.Redis, Name: g.Name, Host: g.IPv4, Rate: 1})
 	}
 	s := begin(t, l, working, loads...)
@@ -130,9 +130,9 @@ func TestWhoCanServeWins(t *testing.T) {
 func TestVMAsClientOfVM(t *testing.T) {
 	beside(t)
 	l := up(t, "tiers", lab.Options{VMs: 2, Defaults: true, Disk: "64M"})
-	database := lab.ListGuests(l)[1]
+	database := lab.ListVMs(l)[1]
 	for from, to := range map[int]int{9001: guest.PortEcho, 9002: 6379} {
-		inGuest(t, l, fmt.Sprintf("nc -ll -p %d -e nc %s %d </dev/null >/dev/null 2>&1 & until netstat -ltn | grep -q :%[1]d; do sleep 0.1; done", from, database.IPv4, to))
+		inVM(t, l, fmt.Sprintf("nc -ll -p %d -e nc %s %d </dev/null >/dev/null 2>&1 & until netstat -ltn | grep -q :%[1]d; do sleep 0.1; done", from, database.IPv4, to))
 	}
 	s := begin(t, l, working, client.Load{Kind: client.Echo, Port: 9001, Rate: 20 << 10}, client.Load{Kind: client.Redis, Port: 9002, Rate: 5})
 	for _, c := range []struct{ what, moved, lost string }{

@@ -65,7 +65,7 @@ func TestMessages(t *testing.T) {
 		text  []string // what a person needs
 	}{
 		{
-			notify.Event{Event: notify.TakenOver, Guest: before.Pair, Host: survivor, From: lost, Condition: notify.Unprotected},
+			notify.Event{Event: notify.TakenOver, VM: before.Pair, Host: survivor, From: lost, Condition: notify.Unprotected},
 			[]string{
 				"Host " + survivor + " has taken over the VM guest. Before that, it ran on host " + lost, "unprotected until another host has a copy",
 				"Reason: guest moved to host " + survivor, "because host " + lost + " stopped answering",
@@ -73,7 +73,7 @@ func TestMessages(t *testing.T) {
 			},
 		},
 		{
-			notify.Event{Event: string(notify.Protected), Guest: before.Pair, Host: survivor, Condition: notify.Protected},
+			notify.Event{Event: string(notify.Protected), VM: before.Pair, Host: survivor, Condition: notify.Protected},
 			[]string{"guest is protected again", "runs on host " + survivor, "What to do: Nothing."},
 		},
 	}

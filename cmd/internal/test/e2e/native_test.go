@@ -21,14 +21,14 @@ import (
 func everyClient() []client.Load {
 	return []client.Load{
 		{Kind: client.Echo, Name: "echo", Rate: 100 << 10},
-		{Kind: client.Echo, Name: "echo6", Host: image.GuestIPv6, Rate: 100 << 10},
+		{Kind: client.Echo, Name: "echo6", Host: image.IPv6, Rate: 100 << 10},
 		{Kind: client.UDPEcho},
-		{Kind: client.UDPEcho, Name: "udp-echo6", Host: image.GuestIPv6},
-		{Kind: client.Download, Host: image.GuestIPv6, Size: 1 << 20, Rate: 1 << 20},
+		{Kind: client.UDPEcho, Name: "udp-echo6", Host: image.IPv6},
+		{Kind: client.Download, Host: image.IPv6, Size: 1 << 20, Rate: 1 << 20},
 		{Kind: client.Upload, Size: 1 << 20, Rate: 1 << 20},
 		{Kind: client.Counter, Rate: 20},
 		{Kind: client.Random, Rate: 2},
-		{Kind: client.HTTPS, Host: image.GuestIPv6, Rate: 2},
+		{Kind: client.HTTPS, Host: image.IPv6, Rate: 2},
 		{Kind: client.Redis, Rate: 10},
 		{Kind: client.SSH},
 		{Kind: client.Fetch},
@@ -40,7 +40,7 @@ func everyClient() []client.Load {
 func soundByItself(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	finished(t, begin(t, l, func(r client.Report) bool { return r.Rounds > 0 }, everyClient()...))
-	out, err := l.Command(t.Context(), lab.Client, "iperf3", "-c", image.GuestIPv4, "-t", "1", "-J").CombinedOutput()
+	out, err := l.Command(t.Context(), lab.Client, "iperf3", "-c", image.IPv4, "-t", "1", "-J").CombinedOutput()
 	if err != nil || !bytes.Contains(out, []byte("bits_per_second")) {
 		t.Errorf("iperf3: %v: %s", err, out)
 	}
@@ -94,13 +94,13 @@ func TestLabCommands(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &info); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if info.Name != name || info.State != "unprotected" || info.Guest.IPv4 != image.GuestIPv4 || len(info.Guest.Services) < 7 {
+	if info.Name != name || info.State != "unprotected" || info.Guest.IPv4 != image.IPv4 || len(info.Guest.Services) < 7 {
 		t.Errorf("lab up --json: %s", out)
 	}
 	if _, errs, err := colod(t, "lab", "up", "--native", "--name", name); err == nil || !strings.Contains(errs, "lab down --name "+name) {
 		t.Errorf("a second lab of the name: %v: %s", err, errs)
 	}
-	if out, errs, err := colod(t, "lab", "exec", "client", "--name", name, "--", "curl", "-s", "http://"+image.GuestIPv4+"/counter"); err != nil || out != "1\n" {
+	if out, errs, err := colod(t, "lab", "exec", "client", "--name", name, "--", "curl", "-s", "http://"+image.IPv4+"/counter"); err != nil || out != "1\n" {
 		t.Errorf("lab exec: %v: %q %s", err, out, errs)
 	}
 	if _, errs, err := colod(t, "lab", "exec", "nowhere", "--name", name, "--", "true"); err == nil || !strings.Contains(errs, "client, a, b") {

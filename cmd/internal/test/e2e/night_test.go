@@ -54,7 +54,7 @@ type outage struct{ from, to time.Time }
 func watchOutages(t *testing.T, l *lab.Lab) (end func() []outage) {
 	var conn net.Conn
 	must.OK(t, l.In(lab.Client, func() (err error) {
-		conn, err = net.Dial("udp", image.GuestIPv4+":7")
+		conn, err = net.Dial("udp", image.IPv4+":7")
 		return err
 	}))
 	var all []outage

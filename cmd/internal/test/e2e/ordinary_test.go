@@ -90,7 +90,7 @@ func takeovers(t *testing.T, to string) ordinaryBackup {
 // visit begins visits on both cards.
 func (vm ordinaryVM) visit(t *testing.T) *visitors {
 	t.Helper()
-	return visit(t, vm.Lab, filepath.Join(vm.dir, "web1.pem"), image.GuestIPv4, lab.CardIPv4(1))
+	return visit(t, vm.Lab, filepath.Join(vm.dir, "web1.pem"), image.IPv4, lab.CardIPv4(1))
 }
 
 // backUp makes a backup under visitors, while the agent holds the file systems still.
@@ -224,7 +224,7 @@ func (vm ordinaryVM) ssh(ctx context.Context, command string, options ...string)
 	args := append([]string{"ssh"}, client.SSHArgs(filepath.Join(vm.dir, "id_ed25519"), filepath.Join(vm.dir, "known_hosts"))...)
 	// A VM that restarts may not end its connections: the client has to ask.
 	args = append(append(args, "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=6"), options...)
-	out, err := vm.Command(ctx, lab.Client, append(args, "root@"+image.GuestIPv4, command)...).CombinedOutput()
+	out, err := vm.Command(ctx, lab.Client, append(args, "root@"+image.IPv4, command)...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
@@ -313,7 +313,7 @@ func (vm ordinaryVM) serving(t *testing.T, right func(id string) bool) {
 		// A login costs an emulated VM seconds, which its boot needs. So none is tried before
 		// the database listens.
 		id, err := "", vm.In(lab.Client, func() error {
-			conn, err := net.DialTimeout("tcp", image.GuestIPv4+":5432", 5*time.Second)
+			conn, err := net.DialTimeout("tcp", image.IPv4+":5432", 5*time.Second)
 			if err != nil {
 				return err
 			}
@@ -335,7 +335,7 @@ func (b ordinaryBackup) boots(t *testing.T) {
 	t.Helper()
 	l := up(t, "restored", lab.Options{Own: &lab.Own{Image: b.path, UEFI: long}, Native: !long, Memory: "512M"})
 	ordinaryVM{l, b.dir}.serving(t, func(string) bool { return true })
-	v := visit(t, l, filepath.Join(b.dir, "web1.pem"), image.GuestIPv4)
+	v := visit(t, l, filepath.Join(b.dir, "web1.pem"), image.IPv4)
 	v.leave(t)
 	if v.first < b.counted {
 		t.Errorf("the backup's database counted to %d, want at least %d", v.first, b.counted)

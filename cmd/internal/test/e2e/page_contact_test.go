@@ -48,7 +48,7 @@ func TestPageLosesItsHost(t *testing.T) {
 					},
 					"heal":             func(string) (string, error) { return l.Fault(t.Context(), lab.Heal, "") },
 					"await protection": func(string) (string, error) { return "", l.AwaitState(t.Context(), "protected") },
-					"in the guest":     func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil },
+					"in the guest":     func(command string) (string, error) { return strings.TrimSpace(inVM(t, l, command)), nil },
 				},
 			}))
 		})

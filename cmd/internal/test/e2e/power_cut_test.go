@@ -309,7 +309,7 @@ func cutWhileResizing(t *testing.T, l *lab.Lab, w *writer) {
 		fault(t, l, lab.Heal, "")
 		must.OK(t, w.await(t, 3*time.Minute))
 		awaitRoles(t, l, "", "")
-		if got, want := inGuest(t, l, "cat /sys/block/vda/size"), fmt.Sprintln(mib<<11); got != want {
+		if got, want := inVM(t, l, "cat /sys/block/vda/size"), fmt.Sprintln(mib<<11); got != want {
 			t.Fatalf("round %d: the guest's disk has %q sectors, want %q", i, got, want)
 		}
 		t.Logf("round %d, to %d MiB: the images had %v MiB after the cut", i, mib, sizes)
@@ -375,7 +375,7 @@ func startWriter(t *testing.T, l *lab.Lab) *writer {
 		for ; ctx.Err() == nil && w.wrong.Load() == nil; time.Sleep(100 * time.Millisecond) {
 			var c net.Conn
 			if l.In(lab.Client, func() (err error) {
-				c, err = net.DialTimeout("tcp", image.GuestIPv4+":6379", 500*time.Millisecond)
+				c, err = net.DialTimeout("tcp", image.IPv4+":6379", 500*time.Millisecond)
 				return err
 			}) != nil {
 				continue

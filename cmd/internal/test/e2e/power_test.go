@@ -44,7 +44,7 @@ func TestPowerFailure(t *testing.T) {
 		st := awaitRoles(t, l, "", "")
 		hosts := []string{st.Speaker, st.Standby}
 		save := func(what string) string {
-			inGuest(t, l, "echo \""+what+"\" >> /data/log && sync")
+			inVM(t, l, "echo \""+what+"\" >> /data/log && sync")
 			return what + "\n"
 		}
 		saved += save(c.what)
@@ -75,10 +75,10 @@ func TestPowerFailure(t *testing.T) {
 		if c.says != "" && c.types == "" {
 			fault(t, l, lab.Heal, hosts[c.runs])
 		}
-		if err := l.AwaitGuest(t.Context()); err != nil {
+		if err := l.AwaitVM(t.Context()); err != nil {
 			t.Fatalf("%s: %v\n%s", c.what, err, l.Logs(60))
 		}
-		if got := inGuest(t, l, "cat /data/log"); got != saved {
+		if got := inVM(t, l, "cat /data/log"); got != saved {
 			t.Fatalf("%s: the guest has saved %q, want %q\n%s", c.what, got, saved, l.Logs(60))
 		}
 		if now := status(t, l); now.Speaker != hosts[c.runs] {

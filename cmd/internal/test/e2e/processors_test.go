@@ -107,7 +107,7 @@ func page(scheme, path string) func(*testing.T, *lab.Lab, int) func() error {
 		}}
 		t.Cleanup(c.CloseIdleConnections)
 		return func() error {
-			resp, err := c.Get(scheme + "://" + image.GuestIPv4 + path)
+			resp, err := c.Get(scheme + "://" + image.IPv4 + path)
 			if err != nil {
 				return err
 			}
@@ -123,7 +123,7 @@ func page(scheme, path string) func(*testing.T, *lab.Lab, int) func() error {
 // redis sends each connection's command.
 func redis(command func(connection int) string) func(*testing.T, *lab.Lab, int) func() error {
 	return func(t *testing.T, l *lab.Lab, connection int) func() error {
-		c, err := (&clientDialer{l: l}).Dial("tcp", net.JoinHostPort(image.GuestIPv4, "6379"))
+		c, err := (&clientDialer{l: l}).Dial("tcp", net.JoinHostPort(image.IPv4, "6379"))
 		if err != nil {
 			t.Fatal(err)
 		}

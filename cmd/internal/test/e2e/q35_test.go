@@ -26,7 +26,7 @@ func TestQ35(t *testing.T) {
 		if err := l.Operate(t.Context(), now.Speaker, "reset", now.Pair); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.AwaitGuest(t.Context()); err != nil {
+		if err := l.AwaitVM(t.Context()); err != nil {
 			t.Fatalf("after the reboot: %v\n%s", err, l.Logs(60))
 		}
 		again(t, l)

@@ -84,7 +84,7 @@ func TestQEMUUpgrade(t *testing.T) {
 	beside(t)
 	l, link := upWithQEMU(t, "qemu", qemuSuites[0])
 	s := begin(t, l, working, client.Load{Kind: client.Echo, Rate: 4 << 10, Name: "echo"})
-	sum := inGuest(t, l, "dd if=/dev/urandom of=/data/f bs=64k count=8 conv=fsync 2>/dev/null; sha256sum /data/f")
+	sum := inVM(t, l, "dd if=/dev/urandom of=/data/f bs=64k count=8 conv=fsync 2>/dev/null; sha256sum /data/f")
 	for _, suite := range qemuSuites[1:] {
 		before := status(t, l)
 		installQEMU(t, link, suite)
@@ -112,7 +112,7 @@ func TestQEMUUpgrade(t *testing.T) {
 	reprotect(t, l, before)
 	unbroken(t, s, "after a takeover")
 	finished(t, s)
-	if now := inGuest(t, l, "echo 3 >/proc/sys/vm/drop_caches; sha256sum /data/f"); now != sum {
+	if now := inVM(t, l, "echo 3 >/proc/sys/vm/drop_caches; sha256sum /data/f"); now != sum {
 		t.Errorf("the file was %q, and is %q", sum, now)
 	}
 }
@@ -134,7 +134,7 @@ func TestQEMUThatNeedsAShutdown(t *testing.T) {
 		return strings.Contains(st.Reason, "cannot take the VM from QEMU "+before.VM.QEMU)
 	})
 	t.Log(st.Reason)
-	must.OK(t, l.AwaitGuest(t.Context()))
+	must.OK(t, l.AwaitVM(t.Context()))
 	must.OK(t, l.Operate(t.Context(), st.Speaker, "shutdown", st.Pair))
 	must.OK(t, l.Operate(t.Context(), st.Speaker, "start", st.Pair))
 	if st = reprotect(t, l, st); needsShutdown(st) != "" || st.VM.QEMU == before.VM.QEMU {
@@ -150,7 +150,7 @@ func TestReboots(t *testing.T) {
 		t.Run(suite, func(t *testing.T) {
 			l := up(t, "reboots", lab.Options{QEMU: unpackQEMU(t, suite), Accel: "tcg", Memory: "1G", Disk: "256M", Defaults: true})
 			const use = "dd if=/dev/urandom of=/data/f bs=1M count=4 conv=fsync 2>/dev/null; cat /proc/sys/kernel/random/boot_id"
-			boot, st := inGuest(t, l, use), status(t, l)
+			boot, st := inVM(t, l, use), status(t, l)
 			fault(t, l, lab.KillQEMU, st.Speaker)
 			st = reprotect(t, l, st)
 			must.OK(t, l.Operate(t.Context(), st.Speaker, "migrate", st.Pair))
@@ -158,16 +158,16 @@ func TestReboots(t *testing.T) {
 			for i := range rounds(2, 20) {
 				start, resets := time.Now(), countResets(t, l, st.Speaker)
 				if i%2 == 0 {
-					inGuest(t, l, "(sleep 1; reboot -f) >/dev/null 2>&1 &")
+					inVM(t, l, "(sleep 1; reboot -f) >/dev/null 2>&1 &")
 				} else {
 					must.OK(t, l.Operate(t.Context(), st.Speaker, "reset", st.Pair))
 				}
 				awaitPrimaryStatus(t, l, "reboot", func(now *lab.Status) bool {
 					return now.Generation != st.Generation || countResets(t, l, st.Speaker) > resets
 				})
-				must.OK(t, l.AwaitGuest(t.Context()))
+				must.OK(t, l.AwaitVM(t.Context()))
 				was := boot
-				if boot = inGuest(t, l, use); boot == was {
+				if boot = inVM(t, l, use); boot == was {
 					t.Fatalf("reboot %d has not happened", i+1)
 				}
 				if now := status(t, l); now.Generation != st.Generation || !replicating(now) {

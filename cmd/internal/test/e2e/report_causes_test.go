@@ -77,7 +77,7 @@ func (r *reportLab) causes(t *testing.T) {
 	hello := r.until("TLS handshake", func() {
 		r.reseed()
 		for range 5 {
-			if _, err := r.client("curl", "-s", "-o", "/dev/null", "--cacert", r.CACert(), "https://"+image.GuestIPv4+"/static/1k"); err != nil {
+			if _, err := r.client("curl", "-s", "-o", "/dev/null", "--cacert", r.CACert(), "https://"+image.IPv4+"/static/1k"); err != nil {
 				t.Logf("https: %v", err)
 			}
 		}
@@ -92,14 +92,14 @@ func (r *reportLab) causes(t *testing.T) {
 	// (RFC 4253).
 	kex := r.until("ssh key exchange", func() {
 		r.reseed()
-		argv := append(append([]string{"ssh"}, client.SSHArgs(r.SSHKey(), r.KnownHosts())...), "root@"+image.GuestIPv4, "true")
+		argv := append(append([]string{"ssh"}, client.SSHArgs(r.SSHKey(), r.KnownHosts())...), "root@"+image.IPv4, "true")
 		if _, err := r.client(argv...); err != nil {
 			t.Logf("ssh: %v", err)
 		}
 	}, func(x *report.Report) bool {
 		return is(report.KindSSHKex)(x) && x.Bytes != nil && x.Cause.Field == "KEXINIT cookie"
 	})
-	banner, err := r.client("bash", "-c", "exec 3<>/dev/tcp/"+image.GuestIPv4+"/22; IFS= read -r line <&3; printf '%s\n' \"$line\"")
+	banner, err := r.client("bash", "-c", "exec 3<>/dev/tcp/"+image.IPv4+"/22; IFS= read -r line <&3; printf '%s\n' \"$line\"")
 	if err != nil || !bytes.HasPrefix(banner, []byte("SSH-2.0-")) {
 		t.Fatalf("ssh: the version line is %q, %v", banner, err)
 	}
@@ -116,7 +116,7 @@ func (r *reportLab) causes(t *testing.T) {
 	// Eight ask at the same time: who is counted first is decided by each copy's threads. Each
 	// connection carries one answer, so that its stream is that answer; those of all are kept.
 	counter := r.until("counter race", func() {
-		out, err := r.client("curl", "-s", "-i", "--parallel", "--parallel-immediate", "--parallel-max", "8", "-H", "Connection: close", "http://"+image.GuestIPv4+"/counter?[1-16]")
+		out, err := r.client("curl", "-s", "-i", "--parallel", "--parallel-immediate", "--parallel-max", "8", "-H", "Connection: close", "http://"+image.IPv4+"/counter?[1-16]")
 		if err != nil {
 			t.Logf("counters: %v", err)
 		}
@@ -137,7 +137,7 @@ func (r *reportLab) causes(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		get := r.Command(ctx, lab.Client, "curl", "-s", "-o", "/dev/null", "http://"+image.GuestIPv4+job)
+		get := r.Command(ctx, lab.Client, "curl", "-s", "-o", "/dev/null", "http://"+image.IPv4+job)
 		starveProcess(t, vm, get, func() bool { return status(t, r.Lab).Divergences.Count > st.Divergences.Count })
 	}, func(x *report.Report) bool {
 		// An acknowledgement that comes late is a lag, too, but no frame waits for it.
@@ -163,7 +163,7 @@ func (r *reportLab) causes(t *testing.T) {
 // the same.
 func (r *reportLab) reseed() {
 	r.t.Helper()
-	if out, err := r.client("curl", "-s", "-m", "30", "-d", "", "http://"+image.GuestIPv4+"/reseed"); err != nil || string(out) != "seeded\n" {
+	if out, err := r.client("curl", "-s", "-m", "30", "-d", "", "http://"+image.IPv4+"/reseed"); err != nil || string(out) != "seeded\n" {
 		r.t.Logf("reseed: %q, %v", out, err)
 	}
 }
@@ -185,7 +185,7 @@ func (r *reportLab) ephemeralPort(ok func(*report.Report) bool) {
 	}()
 	outgoing := r.until("ephemeral port", func() {
 		// It may come before socat listens, and fail.
-		_, _ = r.client("curl", "-s", "-m", "30", fmt.Sprintf("http://%s/fetch?url=http://%s:%d/", image.GuestIPv4, lab.ClientIPv4, port))
+		_, _ = r.client("curl", "-s", "-m", "30", fmt.Sprintf("http://%s/fetch?url=http://%s:%d/", image.IPv4, lab.ClientIPv4, port))
 	}, ok)
 	if f := outgoing.Flow; !f.Outgoing || f.PeerPort != port || f.Peer != lab.ClientIPv4 || f.GuestPort < 1024 {
 		t.Errorf("ephemeral port: %+v", f)

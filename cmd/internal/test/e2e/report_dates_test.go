@@ -21,7 +21,7 @@ const aroundChange = 50 * time.Millisecond
 func (r *reportLab) askDates(d time.Duration) []byte {
 	r.t.Helper()
 	end := time.Now().Add(d)
-	c, err := (&clientDialer{l: r.Lab}).DialTimeout("tcp", net.JoinHostPort(image.GuestIPv4, "80"), d)
+	c, err := (&clientDialer{l: r.Lab}).DialTimeout("tcp", net.JoinHostPort(image.IPv4, "80"), d)
 	if err != nil {
 		r.t.Logf("ask for the date: %v", err)
 		return nil

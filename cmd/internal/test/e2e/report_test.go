@@ -71,7 +71,7 @@ func (r *reportLab) client(argv ...string) ([]byte, error) {
 // seconds at most. What is there by then counts.
 func (r *reportLab) curl(path string, seconds int) []byte {
 	r.t.Helper()
-	out, err := r.client("timeout", fmt.Sprint(seconds), "curl", "-s", "-S", "-N", "-i", "http://"+image.GuestIPv4+path)
+	out, err := r.client("timeout", fmt.Sprint(seconds), "curl", "-s", "-S", "-N", "-i", "http://"+image.IPv4+path)
 	if err != nil && len(out) == 0 {
 		r.t.Logf("get %s: %v", path, err)
 	}

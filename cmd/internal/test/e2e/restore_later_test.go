@@ -25,9 +25,9 @@ func TestRestoreAfterChanges(t *testing.T) {
 	}
 	ask := func(command string) string {
 		t.Helper()
-		must.OK(t, l.AwaitGuest(t.Context()))
+		must.OK(t, l.AwaitVM(t.Context()))
 		awaitRoles(t, l, "", "")
-		return strings.Join(strings.Fields(inGuest(t, l, command)), " ")
+		return strings.Join(strings.Fields(inVM(t, l, command)), " ")
 	}
 	const a, b, read = lab.HostA, lab.HostB, "cat /data/day; head -n 1 /dev/vdb"
 	nas := t.TempDir()

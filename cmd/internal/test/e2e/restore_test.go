@@ -44,12 +44,12 @@ func TestRestore(t *testing.T) {
 		}
 		return out
 	}
-	write := func(day string) { t.Helper(); inGuest(t, l, "yes "+day+" | head -c 300000 > /data/day && sync") }
+	write := func(day string) { t.Helper(); inVM(t, l, "yes "+day+" | head -c 300000 > /data/day && sync") }
 	day := func() string {
 		t.Helper()
-		must.OK(t, l.AwaitGuest(t.Context()))
+		must.OK(t, l.AwaitVM(t.Context()))
 		awaitRoles(t, l, "", "")
-		return strings.TrimSpace(inGuest(t, l, "head -n 30000 /data/day | uniq"))
+		return strings.TrimSpace(inVM(t, l, "head -n 30000 /data/day | uniq"))
 	}
 	dir := t.TempDir()
 	write("monday")

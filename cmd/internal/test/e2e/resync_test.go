@@ -33,7 +33,7 @@ func TestResync(t *testing.T) {
 	}
 	// The VM changes the pages of a file while its kernel writes them out, and never writes them
 	// again.
-	inGuest(t, l, `cd $(awk '/vda/{print $2}' /proc/mounts); yes A | head -c 2097152 > /tmp/A; yes B | head -c 2097152 > /tmp/B
+	inVM(t, l, `cd $(awk '/vda/{print $2}' /proc/mounts); yes A | head -c 2097152 > /tmp/A; yes B | head -c 2097152 > /tmp/B
 		for n in 1 2 3; do cp /tmp/A busy$n
 			(while ! [ -e /tmp/stop$n ]; do for f in A B; do dd if=/tmp/$f of=busy$n bs=64k conv=notrunc; done; done 2> /dev/null) &
 			sleep 0.3; sync; touch /tmp/stop$n; wait
@@ -83,9 +83,9 @@ func TestResync(t *testing.T) {
 	for i := range rounds(len(cases)+3, 10*len(cases)) {
 		c, before := cases[i%len(cases)], status(t, l)
 		scattered := i/len(cases)%2 == 1
-		must.OK(t, l.AwaitGuest(t.Context()))
+		must.OK(t, l.AwaitVM(t.Context()))
 		// The VM writes to 37 places that no sample covers, until it boots again.
-		inGuest(t, l, `if ! [ -e /tmp/count ]; then
+		inVM(t, l, `if ! [ -e /tmp/count ]; then
 				(n=0; while dd if=/dev/urandom of=/dev/vdb bs=4k count=1 seek=$((n % 37 * 1024 + 300)) oflag=direct; do
 					n=$((n + 1)); echo $n > /tmp/count; done; touch /tmp/failed) < /dev/null > /dev/null 2> /tmp/dd &
 			fi
@@ -119,7 +119,7 @@ func TestResync(t *testing.T) {
 		}
 		wantEqualImages(t, l)
 		if scattered {
-			must.OK(t, l.AwaitGuest(t.Context()))
+			must.OK(t, l.AwaitVM(t.Context()))
 			s.check(t)
 		}
 	}

@@ -50,7 +50,7 @@ type scatterer struct {
 
 func newScatterer(t *testing.T, l *lab.Lab, disk string) *scatterer {
 	dial := func(ctx context.Context, port int) (net.Conn, error) {
-		c, err := l.DialGuest(ctx, port)
+		c, err := l.DialVM(ctx, port)
 		if err == nil {
 			_ = c.(*net.TCPConn).SetLinger(0) // a request that was given up must not arrive after later ones
 		}

@@ -13,7 +13,7 @@ import (
 // reaches the VM, before and after a takeover.
 func screens(t *testing.T, l *lab.Lab) {
 	before := status(t, l)
-	guest := func(command string) (string, error) { return strings.TrimSpace(inGuest(t, l, command)), nil }
+	vm := func(command string) (string, error) { return strings.TrimSpace(inVM(t, l, command)), nil }
 	var pages []string
 	for _, host := range l.Hosts() {
 		pages = append(pages, pageURL(l, host)+"screen.html?pair="+before.Pair)
@@ -23,15 +23,15 @@ func screens(t *testing.T, l *lab.Lab) {
 		Answers: browser.Answers{
 			"paint": func(colour string) (string, error) {
 				code := map[string]int{"green": 42, "blue": 44}[colour]
-				return guest(fmt.Sprintf(`printf '\033[%dm\033[2J' > /dev/tty1`, code))
+				return vm(fmt.Sprintf(`printf '\033[%dm\033[2J' > /dev/tty1`, code))
 			},
 			"listen": func(string) (string, error) {
 				// It is open before a key comes. A subshell opens it, or it would be the session's
 				// terminal, which hangs up at its end.
-				return guest("rm -f /tmp/typed; (exec 3< /dev/tty1; (head -n 1 <&3 > /tmp/line; mv /tmp/line /tmp/typed) > /dev/null 2>&1 &); true")
+				return vm("rm -f /tmp/typed; (exec 3< /dev/tty1; (head -n 1 <&3 > /tmp/line; mv /tmp/line /tmp/typed) > /dev/null 2>&1 &); true")
 			},
 			"typed": func(string) (string, error) {
-				return guest("for i in $(seq 100); do [ -e /tmp/typed ] && break; sleep 0.1; done; cat /tmp/typed || true")
+				return vm("for i in $(seq 100); do [ -e /tmp/typed ] && break; sleep 0.1; done; cat /tmp/typed || true")
 			},
 			"kill": func(string) (string, error) {
 				if _, err := l.Fault(t.Context(), lab.KillQEMU, before.Speaker); err != nil {

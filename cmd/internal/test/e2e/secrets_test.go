@@ -42,7 +42,7 @@ func TestSecrets(t *testing.T) {
 			secret := fmt.Sprintf("secret-%x-of-the-guest", time.Now().UnixNano())
 			wire := captureAt(t, l, lab.HostA, "tcp port 7420")
 			script := "i=0; while [ $i -lt 2000 ]; do echo " + secret + "; i=$((i+1)); done > /data/secret; sync; cat /data/secret"
-			argv := append(append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...), "root@"+image.GuestIPv4, script)
+			argv := append(append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...), "root@"+image.IPv4, script)
 			out, err := l.Command(t.Context(), lab.Client, argv...).Output()
 			if err != nil || strings.Count(string(out), secret) != 2000 {
 				t.Fatalf("write in the guest: %d bytes came back: %v", len(out), err)

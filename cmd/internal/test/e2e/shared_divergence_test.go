@@ -68,7 +68,7 @@ func TestRandomDiverges(t *testing.T) {
 		}
 	}()
 	finish(t, l, 10*time.Minute, client.Load{Kind: client.Random, Size: 4096, Count: n, Rate: 20},
-		client.Load{Kind: client.Random, Name: "random6", Host: image.GuestIPv6, Size: 700, Count: n, Rate: 20})
+		client.Load{Kind: client.Random, Name: "random6", Host: image.IPv6, Size: 700, Count: n, Rate: 20})
 	close(done)
 	exact := <-places
 	after := status(t, l)
@@ -97,7 +97,7 @@ func TestStaticAgrees(t *testing.T) {
 	before := status(t, l)
 	finish(t, l, 20*time.Minute,
 		client.Load{Kind: client.Download, Name: "small", Size: 1000, Count: n},
-		client.Load{Kind: client.Download, Name: "small6", Host: image.GuestIPv6, Size: 20_000, Count: n},
+		client.Load{Kind: client.Download, Name: "small6", Host: image.IPv6, Size: 20_000, Count: n},
 		client.Load{Kind: client.Download, Name: "large", Size: 1 << 20, Count: n / 100})
 	after := status(t, l)
 	if d := after.Divergences.ByReason["payload"] - before.Divergences.ByReason["payload"]; d != 0 {
@@ -122,7 +122,7 @@ func TestFetchSurvives(t *testing.T) {
 			giveUpIfFailed(t, l)
 			gap, longest := watched(t, l, []client.Load{
 				{Kind: client.Fetch, Name: "fetch", Size: 512 << 10, Rate: 128 << 10},
-				{Kind: client.Fetch, Name: "fetch6", Host: image.GuestIPv6, Own: lab.ClientIPv6, Size: 512 << 10, Rate: 128 << 10},
+				{Kind: client.Fetch, Name: "fetch6", Host: image.IPv6, Own: lab.ClientIPv6, Size: 512 << 10, Rate: 128 << 10},
 			}, 3*time.Second, func(mark func()) {
 				time.Sleep(time.Duration(rng.IntN(1500)) * time.Millisecond)
 				before := status(t, l)
@@ -143,7 +143,7 @@ func awaitIperf(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	// What lingers after its end (TIME_WAIT, a minute) is no connection any more.
 	const ready = `n=$(netstat -tn | grep ':5201 ' | grep -vc TIME_WAIT); netstat -tln | grep -q ':5201 ' && [ "$n" = 0 ]`
-	args := append(append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...), "root@"+image.GuestIPv4,
+	args := append(append([]string{"ssh"}, client.SSHArgs(l.SSHKey(), l.KnownHosts())...), "root@"+image.IPv4,
 		"for i in $(seq 300); do "+ready+" && exit 0; sleep 0.1; done; netstat -tan; exit 1")
 	if out, err := l.Command(t.Context(), lab.Client, args...).CombinedOutput(); err != nil {
 		t.Fatalf("wait for iperf3: %v: %s", err, out)
@@ -172,9 +172,9 @@ func TestIperf(t *testing.T) {
 		}
 		awaitIperf(t, l)
 		before := status(t, l)
-		host := image.GuestIPv4
+		host := image.IPv4
 		if len(way) > 0 && way[0] == "-6" {
-			host = image.GuestIPv6
+			host = image.IPv6
 		}
 		args := append([]string{"iperf3", "-c", host, "-t", fmt.Sprint(seconds), "-J"}, way...)
 		out, errs, err := iperf(t, l, args)

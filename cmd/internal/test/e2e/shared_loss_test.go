@@ -21,13 +21,13 @@ func load() []client.Load {
 	for i := range 8 {
 		l := client.Load{Kind: client.Echo, Name: fmt.Sprintf("echo%d", i), Rate: 40 << 10}
 		if i%2 == 1 {
-			l.Host = image.GuestIPv6
+			l.Host = image.IPv6
 		}
 		loads = append(loads, l)
 	}
 	return append(loads,
 		client.Load{Kind: client.Upload, Size: 2 << 20, Rate: 1 << 20},
-		client.Load{Kind: client.Download, Size: 2 << 20, Rate: 1 << 20, Host: image.GuestIPv6})
+		client.Load{Kind: client.Download, Size: 2 << 20, Rate: 1 << 20, Host: image.IPv6})
 }
 
 // watched runs clients around something that happens to the lab, checks that

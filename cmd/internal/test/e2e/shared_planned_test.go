@@ -202,7 +202,7 @@ func planned(t *testing.T, op operation, kind string, delay time.Duration, c *ce
 	if after.State != "stopped" {
 		c.Again = append(c.Again, float64(wholeAt.Sub(mended).Milliseconds()))
 	}
-	if err := l.AwaitGuest(t.Context()); err != nil {
+	if err := l.AwaitVM(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if op.name == "reset" && kind == none && counted(t, l) != 1 {
@@ -296,7 +296,7 @@ func reaction(t *testing.T, l *lab.Lab, broken time.Time) (known, alone float64)
 // counted asks the VM's counter, which starts at 1 when the VM does.
 func counted(t *testing.T, l *lab.Lab) (n int) {
 	t.Helper()
-	out, err := l.Command(t.Context(), lab.Client, "curl", "-s", "-m", "60", "http://"+image.GuestIPv4+"/counter").CombinedOutput()
+	out, err := l.Command(t.Context(), lab.Client, "curl", "-s", "-m", "60", "http://"+image.IPv4+"/counter").CombinedOutput()
 	if err != nil {
 		t.Fatalf("ask the guest's counter: %v: %s", err, out)
 	}

@@ -60,7 +60,7 @@ type realClient struct {
 // they do, over IPv4 and IPv6.
 func TestRealClients(t *testing.T) {
 	sharing(t)
-	for _, host := range []string{image.GuestIPv4, image.GuestIPv6} {
+	for _, host := range []string{image.IPv4, image.IPv6} {
 		t.Run(host, func(t *testing.T) {
 			l := protected(t)
 			giveUpIfFailed(t, l)

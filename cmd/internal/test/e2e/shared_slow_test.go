@@ -53,7 +53,7 @@ func TestSlowCopy(t *testing.T) {
 	fault(t, l, lab.KillHost, last)
 	awaitPrimary(t, l, before) // the copy is to take over, and dies before it can
 	fault(t, l, lab.KillQEMU, lost)
-	if err := l.AwaitGuest(ctx); err != nil {
+	if err := l.AwaitVM(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if now := counted(t, l); now != 1 {

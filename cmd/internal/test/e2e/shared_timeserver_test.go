@@ -65,7 +65,7 @@ func TestTimeService(t *testing.T) {
 	ask := func(n, port int) (checkpoints uint64) {
 		t.Helper()
 		before := status(t, l).Checkpoints.Count
-		resp, err := visitor.Get(fmt.Sprintf("http://%s/ask-time?n=%d&server=%s:%d", image.GuestIPv4, n, lab.ClientIPv4, port))
+		resp, err := visitor.Get(fmt.Sprintf("http://%s/ask-time?n=%d&server=%s:%d", image.IPv4, n, lab.ClientIPv4, port))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ func TestDiskBusyOnBothHosts(t *testing.T) {
 	needLab(t)
 	s := upSickLab(t)
 	before := status(t, s.Lab)
-	conn, err := s.DialGuest(t.Context(), 7)
+	conn, err := s.DialVM(t.Context(), 7)
 	must.OK(t, err)
 	defer conn.Close()
 	// The subject here is not the judge. A change of settings costs a checkpoint, so it comes

@@ -353,7 +353,7 @@ func (s *sickLab) followAdvice(t *testing.T) {
 	if out, errs, err := colod(t, "start", "guest", "--socket", s.Socket(st.Speaker)); err != nil {
 		t.Fatalf("start: %v: %s%s", err, out, errs)
 	}
-	must.OK(t, s.AwaitGuest(t.Context()))
+	must.OK(t, s.AwaitVM(t.Context()))
 	s.load.start()
 }
 

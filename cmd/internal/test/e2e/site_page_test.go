@@ -44,18 +44,18 @@ func TestSitePage(t *testing.T) {
 	err := browse(t, l, token, browser.Script{
 		Name: "site.mjs",
 		Env: []string{
-			"COLOD_PAIR=" + st.Pair, "COLOD_PRIMARY=" + st.Speaker, "COLOD_SECONDARY=" + other(st.Speaker), "COLOD_IP=" + image.GuestIPv4,
+			"COLOD_PAIR=" + st.Pair, "COLOD_PRIMARY=" + st.Speaker, "COLOD_SECONDARY=" + other(st.Speaker), "COLOD_IP=" + image.IPv4,
 			"COLOD_URL=" + pageURL(l, other(st.Speaker)), "COLOD_SPARE_URL=" + pageURL(l, "c"), "COLOD_PRIMARY_URL=" + pageURL(l, st.Speaker),
 		},
 		Answers: browser.Answers{
 			"kill host":       func(host string) (string, error) { return l.Fault(t.Context(), lab.KillHost, host) },
 			"heal":            func(string) (string, error) { return l.Fault(t.Context(), lab.Heal, "") },
-			"await the guest": func(string) (string, error) { return "", l.AwaitGuest(t.Context()) },
+			"await the guest": func(string) (string, error) { return "", l.AwaitVM(t.Context()) },
 			"maintenance": func(why string) (string, error) {
 				return runProgram(t, program, "maintenance", "on", st.Pair, "--reason", why, "--socket", l.Socket(st.Speaker)), nil
 			},
 			"in the guest": func(command string) (string, error) {
-				return strings.TrimSpace(inGuest(t, l, command)), nil
+				return strings.TrimSpace(inVM(t, l, command)), nil
 			},
 			"end the load": func(string) (string, error) {
 				for _, r := range finished(t, s) {

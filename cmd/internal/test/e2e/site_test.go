@@ -12,10 +12,10 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestChangeAGuest follows "Change a VM" in docs/operations.md, from the secondary's host: a VM
+// TestChangeAVM follows "Change a VM" in docs/operations.md, from the secondary's host: a VM
 // without disks gets one, more memory and a larger disk, survives a takeover, and is deleted with
 // its images.
-func TestChangeAGuest(t *testing.T) {
+func TestChangeAVM(t *testing.T) {
 	beside(t)
 	l := up(t, "change", lab.Options{Timeout: 2 * time.Second})
 	name := status(t, l).Pair
@@ -49,7 +49,7 @@ func TestChangeAGuest(t *testing.T) {
 		t.Fatalf("after the restart: pending %v, images of %v MiB", second.Pending, sizes)
 	}
 
-	must.OK(t, l.AwaitGuest(t.Context()))
+	must.OK(t, l.AwaitVM(t.Context()))
 	s := begin(t, l, working, ordinary()...)
 	must.OK(t, l.Operate(t.Context(), lab.HostB, "disk", "resize", name, "48M"))
 	third := awaitVMProtected(t, l, lab.HostA, name, second.Generation)

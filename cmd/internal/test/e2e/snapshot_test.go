@@ -21,7 +21,7 @@ import (
 // both hosts have that.
 func backInTime(t *testing.T, l *lab.Lab) {
 	st := awaitRoles(t, l, "", "")
-	log := func() string { t.Helper(); return inGuest(t, l, "cat /data/log") }
+	log := func() string { t.Helper(); return inVM(t, l, "cat /data/log") }
 	run := func(v any, args ...string) {
 		t.Helper()
 		out, errs, err := colod(t, append(args, "--json", "--socket", l.Socket(st.Speaker))...)
@@ -32,13 +32,13 @@ func backInTime(t *testing.T, l *lab.Lab) {
 			t.Fatalf("colod %s: %v: %s%s\n%s", strings.Join(args, " "), err, out, errs, l.Logs(60))
 		}
 	}
-	inGuest(t, l, "echo before >> /data/log && sync")
+	inVM(t, l, "echo before >> /data/log && sync")
 	old := log()
 	// Only memory has what it counts.
-	inGuest(t, l, "setsid sh -c 'n=0; while sleep 0.1; do n=$((n+1)); echo $n > /count.new; mv /count.new /count; done' > /dev/null 2>&1 < /dev/null &")
+	inVM(t, l, "setsid sh -c 'n=0; while sleep 0.1; do n=$((n+1)); echo $n > /count.new; mv /count.new /count; done' > /dev/null 2>&1 < /dev/null &")
 	counted := func() (n int) {
 		t.Helper()
-		if _, err := fmt.Sscan(inGuest(t, l, "sleep 0.3; cat /count"), &n); err != nil {
+		if _, err := fmt.Sscan(inVM(t, l, "sleep 0.3; cat /count"), &n); err != nil {
 			t.Fatal(err)
 		}
 		return n
@@ -55,7 +55,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	if len(cloned) != 1 || readFile(clone) == "" || readFile(clone) != readFile(taken.Disks[0].Path) {
 		t.Errorf("the clone is not the snapshot: %v", cloned)
 	}
-	inGuest(t, l, "echo update >> /data/log && dd if=/dev/urandom of=/data/update bs=1M count=4 2> /dev/null && sync")
+	inVM(t, l, "echo update >> /data/log && dd if=/dev/urandom of=/data/update bs=1M count=4 2> /dev/null && sync")
 	updated := log()
 	st = status(t, l) // saving the memory has changed the record
 	fault(t, l, lab.KillQEMU, st.Speaker)
@@ -65,7 +65,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 	began, last := time.Now(), counted()
 	run(&replaced, "snapshot", "rollback", st.Pair, taken.Name, "--yes")
 	t.Logf("rolled back after %.1f s", time.Since(began).Seconds())
-	if err := l.AwaitGuest(t.Context()); err != nil || replaced.Booted != "" {
+	if err := l.AwaitVM(t.Context()); err != nil || replaced.Booted != "" {
 		t.Fatalf("%v, booted: %s\n%s", err, replaced.Booted, l.Logs(60))
 	}
 	if now := counted(); now <= first || now == counted() {
@@ -96,7 +96,7 @@ func backInTime(t *testing.T, l *lab.Lab) {
 		for _, host := range []string{lab.HostA, lab.HostB} {
 			fault(t, l, lab.Heal, host)
 		}
-		if err := l.AwaitGuest(t.Context()); err != nil {
+		if err := l.AwaitVM(t.Context()); err != nil {
 			t.Fatalf("power cut at %q: %v\n%s", at, err, l.Logs(80))
 		}
 		awaitRoles(t, l, "", "")

@@ -111,20 +111,20 @@ func (s *storyLab) Write(_ string, n int, markers []string) bool {
 	for i, marker := range markers[1:] {
 		command += fmt.Sprintf(" && echo %s | dd of=/dev/vd%c bs=4096 seek=%d conv=fsync", marker, 'b'+i, n)
 	}
-	return s.tryInGuest(command)
+	return s.tryInVM(command)
 }
 
 func (s *storyLab) Cache(_ string, n int, marker string) {
-	s.tryInGuest(fmt.Sprintf("echo %s >/data/%d", marker, n))
+	s.tryInVM(fmt.Sprintf("echo %s >/data/%d", marker, n))
 }
 
-// tryInGuest reports whether a command has succeeded. The VM may be booting, or have its output
+// tryInVM reports whether a command has succeeded. The VM may be booting, or have its output
 // blocked.
-func (s *storyLab) tryInGuest(command string) bool {
+func (s *storyLab) tryInVM(command string) bool {
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	defer cancel()
-	ssh := slices.Concat([]string{"ssh"}, client.SSHArgs(s.lab.SSHKey(), s.lab.KnownHosts()), []string{"root@" + image.GuestIPv4, command})
-	err := s.lab.AwaitGuest(ctx)
+	ssh := slices.Concat([]string{"ssh"}, client.SSHArgs(s.lab.SSHKey(), s.lab.KnownHosts()), []string{"root@" + image.IPv4, command})
+	err := s.lab.AwaitVM(ctx)
 	if err == nil {
 		err = s.lab.Command(ctx, lab.Client, ssh...).Run()
 	}

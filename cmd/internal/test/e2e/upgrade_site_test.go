@@ -55,10 +55,10 @@ func upgradeSite(t *testing.T, old string, hosts ...string) {
 	}
 
 	loads := []client.Load{
-		{Kind: client.FileLoad, Name: "files", Host: lab.ListGuests(l)[3].IPv4, Size: 256 << 10, Rate: 256 << 10, Disk: true},
+		{Kind: client.FileLoad, Name: "files", Host: lab.ListVMs(l)[3].IPv4, Size: 256 << 10, Rate: 256 << 10, Disk: true},
 		{Kind: client.Random, Name: "random", Size: 700, Rate: 1},
 	}
-	for _, g := range lab.ListGuests(l) {
+	for _, g := range lab.ListVMs(l) {
 		loads = append(loads, client.Load{Kind: client.Redis, Name: g.Name, Host: g.IPv4, Rate: 2})
 	}
 	s := begin(t, l, working, loads...)
@@ -68,7 +68,7 @@ func upgradeSite(t *testing.T, old string, hosts ...string) {
 	// store leaves something in each format, and returns the check that it is still there.
 	store := func(name string, order int) (check func()) {
 		backup, setting := filepath.Join(dir, name+".qcow2"), fmt.Sprint("start.order=", order)
-		vm := lab.ListGuests(l)[order].Name
+		vm := lab.ListVMs(l)[order].Name
 		run(lab.HostA, "set", vm, setting)
 		run(lab.HostA, "snapshot", "create", "guest4", name)
 		run(lab.HostA, "backup", "guest4", backup)

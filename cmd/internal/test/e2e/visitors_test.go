@@ -76,7 +76,7 @@ var numbers = func() []byte {
 // database is that of the VM, which starts later than the web server.
 func database(t *testing.T, l *lab.Lab) *sql.DB {
 	t.Helper()
-	to, err := pq.NewConnector(fmt.Sprintf("host=%s user=postgres dbname=postgres sslmode=disable connect_timeout=60", image.GuestIPv4))
+	to, err := pq.NewConnector(fmt.Sprintf("host=%s user=postgres dbname=postgres sslmode=disable connect_timeout=60", image.IPv4))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -91,8 +91,8 @@ func (n *node) mark(block int64) {
 	}
 }
 
-// writeAsGuest changes a block wherever QEMU would, and reports whether all replicas have it.
-func (b *blockLayer) writeAsGuest(disk int, block int64, offset int, text string) (replicated bool) {
+// writeAsVM changes a block wherever QEMU would, and reports whether all replicas have it.
+func (b *blockLayer) writeAsVM(disk int, block int64, offset int, text string) (replicated bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if log := b.nodes[fmt.Sprint("colod-log", disk)]; disk >= len(b.images) || log != nil && log.remote.write(block, nil) != nil {

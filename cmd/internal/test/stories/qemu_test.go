@@ -103,10 +103,10 @@ func (v *standInQEMU) save(o order) bool {
 	saved := err == nil && st.Running && !v.isSecondary.Load()
 	for i, marker := range o.Markers {
 		if i == 0 && v.images[0].size() == deviceSize { // only a crosscheck notices these
-			saved = saved && v.writeAsGuest(i, int64(32+o.N%48), 32*o.N, marker)
+			saved = saved && v.writeAsVM(i, int64(32+o.N%48), 32*o.N, marker)
 			continue
 		}
-		saved = saved && v.writeAsGuest(i, 0, 0, fmt.Sprint("label ", o.N)) && v.writeAsGuest(i, int64(1+o.N%7), 32*o.N, marker)
+		saved = saved && v.writeAsVM(i, 0, 0, fmt.Sprint("label ", o.N)) && v.writeAsVM(i, int64(1+o.N%7), 32*o.N, marker)
 	}
 	return saved
 }

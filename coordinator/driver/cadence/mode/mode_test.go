@@ -98,9 +98,9 @@ func TestLateTimers(t *testing.T) {
 	}
 }
 
-// TestBoundLeavesTheGuestTime: where checkpoints use up the bound, the VM still runs for a fifth of
+// TestBoundLeavesTheVMTime: where checkpoints use up the bound, the VM still runs for a fifth of
 // the time. A single long checkpoint does not lengthen the epochs after it.
-func TestBoundLeavesTheGuestTime(t *testing.T) {
+func TestBoundLeavesTheVMTime(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
 		name              string

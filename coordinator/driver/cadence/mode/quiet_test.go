@@ -25,9 +25,9 @@ func epochs(c *Controller, d time.Duration, cost func(ran time.Duration) time.Du
 	return n, dearest
 }
 
-// TestQuietGuests: a VM that does not talk is paused about once a second, and a VM that talks keeps
+// TestQuietVMs: a VM that does not talk is paused about once a second, and a VM that talks keeps
 // its usual interval.
-func TestQuietGuests(t *testing.T) {
+func TestQuietVMs(t *testing.T) {
 	const ms = time.Millisecond
 	flat := func(time.Duration) time.Duration { return 4 * ms }
 	// One that computes changes more memory in a longer time, up to its working set.

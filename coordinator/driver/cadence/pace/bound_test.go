@@ -104,10 +104,10 @@ func TestSecondaryThatLagsNowAndThen(t *testing.T) {
 	}
 }
 
-// TestRewritingGuestIsLeftAlone: more checkpoints do not help a VM that changes the same memory
+// TestRewritingVMIsLeftAlone: more checkpoints do not help a VM that changes the same memory
 // again and again. It gets none while its pauses are well within the bound, and beyond it only
 // those that it can afford.
-func TestRewritingGuestIsLeftAlone(t *testing.T) {
+func TestRewritingVMIsLeftAlone(t *testing.T) {
 	for _, set := range []float64{1, 4, 8, 12, 16, 20} {
 		c, s := New(defaults), site{fixed: 6 * ms, wire: 350 * mib, rate: 400 * mib, set: set * mib}
 		s.simulate(c, time.Minute)

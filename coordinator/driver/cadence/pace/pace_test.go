@@ -43,8 +43,8 @@ func TestSteadyChange(t *testing.T) {
 	}
 }
 
-// TestIdleGuest: one that changes next to nothing is left alone for the idle interval.
-func TestIdleGuest(t *testing.T) {
+// TestIdleVM: one that changes next to nothing is left alone for the idle interval.
+func TestIdleVM(t *testing.T) {
 	c := New(Config{Idle: 10 * time.Second, Limit: 16 * mib})
 	if count, _, _ := run(c, 100<<10, 1e12, 4*time.Millisecond); count > 7 {
 		t.Errorf("%d checkpoints in a minute", count)

@@ -57,7 +57,7 @@ func (b Builder) configuration(c *cpioWriter, dir string, sshd []byte) error {
 	c.File("/etc/inittab", 0o644, []byte(inittab))
 	c.File("/etc/passwd", 0o644, []byte("root:*:0:0:root:/root:/bin/sh\nsshd:*:100:65534::/run/sshd:/bin/false\nnobody:*:65534:65534::/:/bin/false\n"))
 	c.File("/etc/group", 0o644, []byte("root:x:0:\ntty:x:5:\nnogroup:x:65534:\n"))
-	c.File("/etc/hosts", 0o644, []byte("127.0.0.1 localhost\n::1 localhost\n"+GuestIPv4+" guest\n192.0.2.1 client\n"))
+	c.File("/etc/hosts", 0o644, []byte("127.0.0.1 localhost\n::1 localhost\n"+IPv4+" guest\n192.0.2.1 client\n"))
 	c.File("/etc/nsswitch.conf", 0o644, []byte("passwd: files\ngroup: files\nhosts: files\n"))
 	c.File("/etc/hostname", 0o644, []byte("guest\n"))
 	c.File("/etc/profile", 0o644, []byte("export PATH=/bin:/sbin:/usr/bin:/usr/sbin PS1='guest# '\n"))
@@ -73,7 +73,7 @@ func (b Builder) configuration(c *cpioWriter, dir string, sshd []byte) error {
 	c.File("/etc/colod/tls.key", 0o600, web.Private)
 	c.File("/etc/colod/tls.pem", 0o644, cert)
 
-	known := fmt.Sprintf("%s,%s,guest %s\n", GuestIPv4, GuestIPv6, host.Authorized)
+	known := fmt.Sprintf("%s,%s,guest %s\n", IPv4, IPv6, host.Authorized)
 	for _, f := range []struct {
 		name string
 		data []byte

@@ -28,10 +28,10 @@ import (
 
 // The VM's addresses on the lab's client network.
 const (
-	GuestIPv4    = "192.0.2.10"
-	GuestIPv6    = "2001:db8::10"
-	GuestPrefix4 = 24
-	GuestPrefix6 = 64
+	IPv4    = "192.0.2.10"
+	IPv6    = "2001:db8::10"
+	Prefix4 = 24
+	Prefix6 = 64
 )
 
 // format changes whenever the base's content is put together differently, so
@@ -60,8 +60,8 @@ func (i *Image) Append(seed []byte) string {
 		"console=ttyS0", "quiet", "loglevel=4", "nokaslr", "panic=-1", "tsc=reliable", "no_timer_check",
 		"mitigations=off", "audit=0", "selinux=0", "apparmor=0", "nowatchdog", "ipv6.autoconf=0", "net.ifnames=0",
 		"rootfstype=ramfs", "cryptomgr.notests", "initcall_blacklist=crypto_kdf108_init",
-		fmt.Sprintf("colod.ip4=%s/%d", GuestIPv4, GuestPrefix4),
-		fmt.Sprintf("colod.ip6=%s/%d", GuestIPv6, GuestPrefix6),
+		fmt.Sprintf("colod.ip4=%s/%d", IPv4, Prefix4),
+		fmt.Sprintf("colod.ip6=%s/%d", IPv6, Prefix6),
 		"colod.seed=" + hex.EncodeToString(seed),
 	}, " ")
 }

@@ -65,7 +65,7 @@ func (k keyPair) certificate() ([]byte, error) {
 		BasicConstraintsValid: true,
 		IsCA:                  true,
 		DNSNames:              []string{"guest", "guest.lab"},
-		IPAddresses:           []net.IP{net.ParseIP(GuestIPv4), net.ParseIP(GuestIPv6)},
+		IPAddresses:           []net.IP{net.ParseIP(IPv4), net.ParseIP(IPv6)},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &k.key.PublicKey, k.key)
 	if err != nil {

@@ -19,11 +19,11 @@ func (v *pausedQEMU) AwaitRun() {
 	<-v.run
 }
 
-// TestKeysWaitForTheGuest: QEMU drops keys of a VM that a checkpoint pauses.
-func TestKeysWaitForTheGuest(t *testing.T) {
-	viewer, guest := net.Pipe()
+// TestKeysWaitForTheVM: QEMU drops keys of a VM that a checkpoint pauses.
+func TestKeysWaitForTheVM(t *testing.T) {
+	viewer, vm := net.Pipe()
 	defer viewer.Close()
-	defer guest.Close()
+	defer vm.Close()
 	qemu := &pausedQEMU{asked: make(chan struct{}), run: make(chan struct{})}
 	written := make(chan error, 1)
 	go func() {
@@ -32,7 +32,7 @@ func TestKeysWaitForTheGuest(t *testing.T) {
 	}()
 	<-qemu.asked
 	close(qemu.run)
-	if _, err := guest.Read(make([]byte, 1)); err != nil {
+	if _, err := vm.Read(make([]byte, 1)); err != nil {
 		t.Error(err)
 	}
 	must.OK(t, <-written)

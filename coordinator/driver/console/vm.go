@@ -35,14 +35,14 @@ type Options struct {
 	Log     zerolog.Logger
 }
 
-// Guest is the serial console and the screen of a VM, whichever QEMU runs it on this host.
-type Guest struct {
+// VM is the serial console and the screen of a VM, whichever QEMU runs it on this host.
+type VM struct {
 	Options
 	since atomic.Int64 // length of the log when the VM began to run here as primary
 	due   atomic.Bool  // Input is about to be called
 }
 
-func New(o Options) *Guest { return &Guest{Options: o} }
+func New(o Options) *VM { return &VM{Options: o} }
 
 // Console is the serial console of a VM whose primary runs on this host.
 type Console struct {
@@ -63,7 +63,7 @@ var (
 )
 
 // primary returns this host's QEMU if it is the primary, and otherwise [ErrElsewhere].
-func (g *Guest) primary() (QEMU, error) {
+func (g *VM) primary() (QEMU, error) {
 	qemu := g.QEMU()
 	if qemu == nil || !g.Primary() {
 		return nil, fmt.Errorf("VM %s: %w", g.VM, ErrElsewhere)
@@ -73,7 +73,7 @@ func (g *Guest) primary() (QEMU, error) {
 
 // Open returns the VM's serial console, ready for input. It returns [ErrElsewhere] if the primary
 // is not on this host.
-func (g *Guest) Open(ctx context.Context) (*Console, error) {
+func (g *VM) Open(ctx context.Context) (*Console, error) {
 	qemu, err := g.primary()
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (a attached) PID() int { return a.qemu.PID() }
 
 // Wait returns when the current QEMU has ended, when this host no longer manages it, or when ctx
 // ends. Without a QEMU it returns at once.
-func (g *Guest) Wait(ctx context.Context) {
+func (g *VM) Wait(ctx context.Context) {
 	if qemu := g.QEMU(); qemu != nil {
 		attached{qemu}.Wait(ctx)
 	}
@@ -111,7 +111,7 @@ const typedAfter = time.Second
 
 // Typed notes that the primary has received input. The secondary has not, so Options.Input is
 // called soon, and a checkpoint makes the two equal again.
-func (g *Guest) Typed() {
+func (g *VM) Typed() {
 	if g.due.Swap(true) {
 		return
 	}
@@ -122,10 +122,10 @@ func (g *Guest) Typed() {
 }
 
 // Begins notes the length of the log before the VM is started or adopted on this host.
-func (g *Guest) Begins() { g.since.Store(Size(g.Dir)) }
+func (g *VM) Begins() { g.since.Store(Size(g.Dir)) }
 
 // Taken is called in a takeover. It makes this host's log continue that of the former primary.
-func (g *Guest) Taken() {
+func (g *VM) Taken() {
 	if err := TakeOver(g.Dir); err != nil {
 		g.Log.Warn().Err(err).Msg("the log of the VM's console has a gap")
 	}
@@ -150,7 +150,7 @@ const exitTime = time.Second
 
 // OpenScreen connects to the VM's screen. It returns [ErrElsewhere] if the primary is not on this
 // host.
-func (g *Guest) OpenScreen(ctx context.Context) (*Screen, error) {
+func (g *VM) OpenScreen(ctx context.Context) (*Screen, error) {
 	qemu, err := g.primary()
 	if err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// guest is a VM in a lab that runs Debian with all servers.
-type guest struct {
+// vm is a VM in a lab that runs Debian with all servers.
+type vm struct {
 	*lab.Lab
 	disk       string
 	system     string
@@ -32,9 +32,9 @@ type guest struct {
 	confirmations io.Reader
 }
 
-// bootGuest returns when all servers run, and the VM is protected if the system protects it.
-func bootGuest(t *rig.TB, opt lab.Options, disk, system string) *guest {
-	began, g := time.Now(), &guest{disk: disk, system: system, logins: map[string]time.Duration{}}
+// bootVM returns when all servers run, and the VM is protected if the system protects it.
+func bootVM(t *rig.TB, opt lab.Options, disk, system string) *vm {
+	began, g := time.Now(), &vm{disk: disk, system: system, logins: map[string]time.Duration{}}
 	opt.Own, opt.Memory = &lab.Own{Image: filepath.Join(disk, "disk.qcow2")}, "768M"
 	opt.Native, opt.Defaults = !g.isProtected(), g.isProtected()
 	if system == epoch {
@@ -69,13 +69,13 @@ func isLoginFailure(err error) bool {
 	return ok && exit.ExitCode() == 255
 }
 
-func (g *guest) runClients(t *rig.TB, load string, clients int, length time.Duration) (outcome, error) {
+func (g *vm) runClients(t *rig.TB, load string, clients int, length time.Duration) (outcome, error) {
 	return runClients(t.Context(), g.Lab, filepath.Join(g.disk, "root"), load, clients, length)
 }
 
 // warmUp runs a load once, so that the emulator translates the service's code. It returns the time
 // of the clients' logins.
-func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
+func (g *vm) warmUp(t *rig.TB, l load, clients int) time.Duration {
 	key, began := fmt.Sprint(l.name, "/", clients), time.Now()
 	if _, isWarm := g.logins[key]; !isWarm {
 		o, err := g.runClients(t, l.name, clients, 2*time.Second)
@@ -88,14 +88,14 @@ func (g *guest) warmUp(t *rig.TB, l load, clients int) time.Duration {
 	return g.logins[key]
 }
 
-func (g *guest) isProtected() bool { return g.system != native && g.system != TwoAtOnce }
+func (g *vm) isProtected() bool { return g.system != native && g.system != TwoAtOnce }
 
-func (g *guest) isBase() bool { return strings.HasPrefix(g.system, base) }
+func (g *vm) isBase() bool { return strings.HasPrefix(g.system, base) }
 
 // openSwitch logs in for setIdle, because a login for each turn would take seconds. It starts sipp
 // again without its watchdog, which ends it when it has been stopped ten times.
-func (g *guest) openSwitch(t *rig.TB) {
-	cmd := g.makeLogin(t.Context(), `systemctl stop sip; sipp -sn uas -nostdin -i `+g.GuestIPv4()+` -p 5060 -watchdog_interval 0 >/dev/null 2>&1 &
+func (g *vm) openSwitch(t *rig.TB) {
+	cmd := g.makeLogin(t.Context(), `systemctl stop sip; sipp -sn uas -nostdin -i `+g.IPv4OfVM()+` -p 5060 -watchdog_interval 0 >/dev/null 2>&1 &
 		until ss -Hlnu sport 5060 | grep -q .; do kill -0 $! || exit; sleep 0.2; done
 		while read -r signal; do kill -s "$signal" $! || exit; echo; done`)
 	var err error
@@ -108,7 +108,7 @@ func (g *guest) openSwitch(t *rig.TB) {
 }
 
 // setIdle stops or continues sipp, whose polling takes a quarter of a processor in each copy.
-func (g *guest) setIdle(t *rig.TB, isIdle bool) {
+func (g *vm) setIdle(t *rig.TB, isIdle bool) {
 	signal := "CONT"
 	if isIdle {
 		signal = "STOP"
@@ -122,13 +122,13 @@ func (g *guest) setIdle(t *rig.TB, isIdle bool) {
 	}
 }
 
-func (g *guest) makeLogin(ctx context.Context, script string) *exec.Cmd {
+func (g *vm) makeLogin(ctx context.Context, script string) *exec.Cmd {
 	args := client.SSHArgs(filepath.Join(g.disk, "id_ed25519"), filepath.Join(g.disk, "known_hosts"))
-	return g.Command(ctx, lab.Client, slices.Concat([]string{"ssh"}, args, []string{"root@" + g.GuestIPv4(), script})...)
+	return g.Command(ctx, lab.Client, slices.Concat([]string{"ssh"}, args, []string{"root@" + g.IPv4OfVM(), script})...)
 }
 
 // awaitProtected returns when the VM is protected in a generation after the given one.
-func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
+func (g *vm) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	var st *lab.Status
@@ -144,7 +144,7 @@ func (g *guest) awaitProtected(t *rig.TB, after uint64) *lab.Status {
 }
 
 // findProcessor returns the thread that runs the primary's processor, or the unprotected VM's.
-func (g *guest) findProcessor(t *rig.TB) processor {
+func (g *vm) findProcessor(t *rig.TB) processor {
 	host := lab.HostA
 	if g.isProtected() {
 		host = g.awaitProtected(t, 0).Speaker
@@ -163,7 +163,7 @@ type cost struct {
 }
 
 // costSince adds up the checkpoints since a time. It fails if the protection was interrupted.
-func (g *guest) costSince(t *rig.TB, since time.Time) (c cost) {
+func (g *vm) costSince(t *rig.TB, since time.Time) (c cost) {
 	st, err := g.Status(t.Context())
 	t.Must(err)
 	if st.Generation != g.generation || !st.Protected() {

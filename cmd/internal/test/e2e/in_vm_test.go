@@ -17,15 +17,15 @@ import (
 	"colod/internal/test/must"
 )
 
-// inGuest runs a command in the VM, and returns what it said. A login costs an emulated VM
+// inVM runs a command in the VM, and returns what it said. A login costs an emulated VM
 // seconds, so the commands of a lab share one for as long as the VM knows it.
-func inGuest(t *testing.T, l *lab.Lab, command string) string {
+func inVM(t *testing.T, l *lab.Lab, command string) string {
 	t.Helper()
 	link := filepath.Join(l.Dir(), "ssh") // to the socket of the newest login
 	ssh := func(ctx context.Context, socket string, args ...string) *exec.Cmd {
 		return l.Command(ctx, lab.Client, slices.Concat([]string{"ssh", "-S", socket}, client.SSHArgs(l.SSHKey(), l.KnownHosts()), args)...)
 	}
-	const root, noLogin = "root@" + image.GuestIPv4, "-oProxyCommand=false"
+	const root, noLogin = "root@" + image.IPv4, "-oProxyCommand=false"
 
 	// A VM that has booted refuses the old connection. One that was rolled back does not answer
 	// on it.
