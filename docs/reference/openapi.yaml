@@ -3015,7 +3015,7 @@ components:
       required: [number, stop_ms, cost_ms, bytes, delay_ms, reasons, shared_by]
       properties:
         number: {type: integer, minimum: 0}
-        stop_ms: {type: number, description: "the guest stood still"}
+        stop_ms: {type: number, description: "how long the VM was paused"}
         cost_ms: {type: number, description: "from the request to the release of what it covers"}
         bytes: {type: integer, minimum: 0, description: "state sent"}
         delay_ms: {type: number, description: "from the divergence to the request"}
@@ -3280,8 +3280,8 @@ components:
         kind: {type: string, description: "What happened: moved, recovered, started, restarted, protected, unprotected, stopped, note, and so on. More kinds may be added."}
         cause: {type: string, description: "Why it happened, such as request, host-lost or qemu-ended; absent if that is not known."}
         level: {type: string, description: "info, or warning if a fault caused what happened"}
-        waited_ms: {type: integer, description: "How long no output left the VM; absent if that was not measured."}
-        down_ms: {type: integer, description: "How long the VM, the host or the witness was unavailable; for a VM, this includes its shutdown but not its boot."}
+        waited_ms: {type: integer, description: "How long no output left the VM; absent if that was not measured. It counts from the lost host's last heartbeat, or from the moment when the primary gave the VM up. A client that has to retransmit may wait longer."}
+        down_ms: {type: integer, description: "How long the VM, the host or the witness was unavailable; for a VM, this includes its shutdown but not its boot. It is right only if the hosts' clocks agree."}
         path: {type: string, description: "path of a backup, on the host that wrote the entry"}
         pruned: {type: array, items: {type: string}, description: "Directories of older backups that were deleted for this backup."}
         what: {type: string, description: "First part of the sentence, such as \"web1 moved to b\"; a reader may add the time, in its own zone."}
@@ -3352,7 +3352,7 @@ components:
         free: {type: integer, minimum: 0, description: "bytes"}
     Flow:
       type: object
-      description: "Flow names a connection, from the guest's side."
+      description: "Flow names a connection, from the VM's side."
       required: [kind]
       properties:
         kind: {type: string, description: "tcp, udp, icmp, nd, arp, group, fragment, ip, other; empty when no flow is concerned"}
@@ -3364,7 +3364,7 @@ components:
         protocol: {type: integer, minimum: 0, description: "of IP"}
         vlan: {type: integer, minimum: 0, description: "4096 + the inner tag's number, and the same of the outer one times 65536"}
         service: {type: string, description: "name of the well-known port"}
-        outgoing: {type: boolean, description: "Outgoing says that the guest is the client of the connection."}
+        outgoing: {type: boolean, description: "Outgoing says that the VM is the client of the connection."}
         text: {type: string}
     GuestClock:
       type: object
@@ -3741,7 +3741,7 @@ components:
         file: {type: string}
         line: {type: integer, description: "Line number, from 1; 0 if the problem has no place, as in an empty file."}
         column: {type: integer, description: "column number, from 1"}
-        key: {type: string, description: "path of the key, such as VMs[0].vm.memory"}
+        key: {type: string, description: "path of the key, such as pairs[0].vm.memory"}
         what: {type: string, description: "what is wrong, with the value"}
         cure: {type: string, description: "what to write instead"}
     Quantiles:
@@ -3810,7 +3810,7 @@ components:
       required: [version, number, time, node, pair, generation, epoch, reason, cause, flow, position, timing]
       properties:
         version: {type: integer}
-        number: {type: integer, minimum: 0, description: "grows by one with each report of a pair on a node"}
+        number: {type: integer, minimum: 0, description: "grows by one with each report of a VM on a host"}
         time: {type: string, format: date-time, description: "when the divergence was found"}
         node: {type: string}
         pair: {type: string}
@@ -3821,7 +3821,7 @@ components:
         overtaken: {type: boolean, description: "the secondary had gone on without this output"}
         passed: {type: boolean, description: "the secondary sent other output while this one waited"}
         cause: {$ref: "#/components/schemas/Cause"}
-        card: {type: string, description: "MAC address of the network card; absent if the guest has one only"}
+        card: {type: string, description: "MAC address of the network card; absent if the VM has only one"}
         flow: {$ref: "#/components/schemas/Flow"}
         position: {$ref: "#/components/schemas/Position"}
         bytes: {$ref: "#/components/schemas/Bytes"}
@@ -3834,7 +3834,7 @@ components:
         left_out: {type: object, additionalProperties: {type: integer, minimum: 0}, description: "LeftOut counts the divergences between the report before and this one of which there is no report, by the reason for that: rate, queue, disk."}
     ReportStats:
       type: object
-      description: "ReportStats is what GET /v1/VMs/{name}/reports/stats answers."
+      description: "ReportStats is what GET /v1/pairs/{name}/reports/stats answers."
       required: [reports, tolerances]
       properties:
         reports: {$ref: "#/components/schemas/Stats"}
@@ -4153,8 +4153,8 @@ components:
       required: [id, marks]
       properties:
         id: {type: string, description: "ID is random. It is the same on all hosts, and a VM that is restored under its name keeps it."}
-        marks: {type: [array, "null"], items: {type: string}, description: "Marks are the random names that this site has given the VM. Usually ID is the only one. Hosts that have not met yet each make one, and a restored VM has none of the site that it came from."}
-        since: {type: string, format: date-time, description: "Since is when the VM replaced a deleted one with its name. What is older is not this VM's."}
+        marks: {type: [array, "null"], items: {type: string}, description: "Marks are the random names that this site has given the VM. Usually ID is the only one. Hosts that have not met yet each make a mark, and a restored VM has no mark of the site that it came from."}
+        since: {type: string, format: date-time, description: "Since is when the VM replaced a deleted VM with its name. What is older is not this VM's."}
         restored: {type: string, format: date-time, description: "Restored is when this site got the VM from a backup."}
     VMStatus:
       type: object
