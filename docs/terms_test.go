@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// The code says guest, pair, node, speaker, standby and arbiter. People read VM, host, primary,
+// JSON and keys say guest, pair, node, speaker, standby and arbiter. People read VM, host, primary,
 // secondary and witness.
 var (
 	oldTerm = regexp.MustCompile(`(?i)\b(guest|pair|node|speaker|standby|arbiter)s?\b`)

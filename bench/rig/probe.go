@@ -32,7 +32,7 @@ type Probe struct {
 	err        error
 }
 
-// StartProbe returns when the guest has answered once. That answer does not count.
+// StartProbe returns when the VM has answered once. That answer does not count.
 func StartProbe(t *TB, l *lab.Lab) *Probe { return startProbe(t, l, probeEvery, 1) }
 
 // StartBusyProbe is like StartProbe, but its client hardly rests, and some of its requests need

@@ -152,7 +152,7 @@ func computeHold(c api.CheckpointRecord) float64 {
 }
 
 // pausedDuring logs the checkpoints that an exchange has met, and returns for how many ms of it
-// they paused the guest, and how many MiB they sent.
+// they paused the VM, and how many MiB they sent.
 func (s *subject) pausedDuring(t *rig.TB, e rig.Exchange) (paused, sent float64) {
 	length := milliseconds(e.Answered.Sub(e.Sent))
 	for _, c := range s.records(t) {

@@ -88,7 +88,7 @@ func TestAgentWithoutASetting(t *testing.T) {
 	p := newTestPair(t)
 	a := p.start("a")
 	a.awaitState("solo", "speaker")
-	if err := a.checkVM(t.Context()); err != nil || a.Agent() == nil || !a.Agent().IsAbsent() {
+	if err := a.checkGuest(t.Context()); err != nil || a.Agent() == nil || !a.Agent().IsAbsent() {
 		t.Fatalf("without an agent: %v, client %v", err, a.Agent())
 	}
 	port := filepath.Join(platform.VMDir(filepath.Join(p.Dir, "a", "run"), "g"), qmp.FileAgent)

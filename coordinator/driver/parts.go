@@ -51,7 +51,7 @@ func (d *Driver) openParts(o Options) pair.Start {
 	d.supervisor = o.Supervision
 	d.supervision = o.Supervision.OfVM(supervise.VMOptions{
 		VM: d.cfg.Name, Loop: func() { d.loop.call(func() {}) }, Data: func() { d.data.Stats() },
-		Looks: d.checkVM, Network: func() error { return d.cards.Look() },
+		Looks: d.checkGuest, Network: func() error { return d.cards.Look() },
 		Outputs: d.outputs, Deaf: func(reason string) { d.post(pair.SecondaryDeaf{Reason: reason}) }, HeldBack: d.reportHeldBack,
 		CheckStall: d.checkStall,
 	})
@@ -104,11 +104,11 @@ func (d *Driver) outputs() []supervise.CardOutputs {
 	return all
 }
 
-// checkVM is the supervision's check of the guest. It returns an error if the guest's watchdog
+// checkGuest is the supervision's check of the guest. It returns an error if the guest's watchdog
 // has expired, if a backup has left the guest frozen, or if a guest agent that vm.agent demands
 // does not answer. Only the primary's agent is asked, because a question to the secondary would be
 // input that the primary does not get.
-func (d *Driver) checkVM(ctx context.Context) error {
+func (d *Driver) checkGuest(ctx context.Context) error {
 	if h := d.qemu.Load(); h != nil && d.speaking.Load() && h.resized(ctx) {
 		d.sizes.Found(h.size())
 	}

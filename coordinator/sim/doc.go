@@ -7,7 +7,7 @@
 // Read world.go and story.go first.
 //
 // Three calls schedule nearly everything. world.after runs a function later in any case.
-// node.kernel runs it only if the host has power, and node.colod only if the same run of colod is
+// host.kernel runs it only if the host has power, and host.colod only if the same run of colod is
 // still alive. These two wait while the host is paused. world.chance(n) is a failure that occurs
 // once in n times while faults are on.
 //

@@ -14,7 +14,7 @@ import (
 //
 // The check of datagrams uses the watermarks in three steps. When the primary releases the answer
 // to a datagram, check.go adds the datagram's number to pipeEnd.sent. When a later batch with a
-// watermark arrives, pass marks those numbers in node.told of the other host. If that host sends a
+// watermark arrives, pass marks those numbers in host.told of the other host. If that host sends a
 // marked answer again in a takeover, the check fails.
 
 // pipe is the connection between two data paths: TCP, so each direction is in order until it

@@ -25,7 +25,7 @@ import (
 // An entry is the configuration of one VM, and a host's file is its colod.yaml. The description
 // stores values under paths KIND/OWNER/NAME (description.go). This file uses these kinds:
 //   - filed has one host's entry of one VM. It is a copy from that host's file, or a given entry.
-//     The value's Node is the host that wrote it.
+//     The value's Host is the host that wrote it.
 //   - removed says that a host is no longer to run a VM.
 //   - active has the VM's settings, which override its entry.
 //   - served and leftover are explained below.

@@ -17,7 +17,7 @@ import (
 // Terms and names from other files:
 //   - The description is the data that all hosts of the site share. It maps paths of the form
 //     KIND/OWNER/NAME to values (description.go). A dropped value stays, marked as Gone, and its
-//     field Node names the host that has dropped it.
+//     field Host names the host that has dropped it.
 //   - A host's entry of a VM is the VM's configuration on that host, with that host's taps, bridges
 //     and paths. It is stored under the kind filed. The kind removed says that the host no longer
 //     serves the VM, and the kind active has the settings that override the entries.

@@ -30,7 +30,7 @@ import (
 	"colod/netfilter"
 )
 
-// A trial tests two hosts with a temporary VM. trial.go defines Host, which is this host's part in
+// A trial tests two hosts with a temporary VM. trial.go defines Trials, which is this host's part in
 // it, and the description of that VM. The VM is removed when its lease ends, and requests renew the
 // lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a host
 // reaches the VM and the other host's bridge.

@@ -37,7 +37,7 @@ var allHosts = []string{HostA, HostB, HostC}
 // memberName is the host of the witness's member i, counted from 0.
 func memberName(i int) string { return fmt.Sprintf("m%d", i+1) }
 
-// listNamespaces are all hosts that any lab may have, the switch included.
+// listNamespaces returns the machines that any lab may have, the switch included.
 func listNamespaces() []string {
 	hosts := append([]string{Client, sw}, allHosts...)
 	for i := range maxMembers {
@@ -58,7 +58,7 @@ func (l *Lab) Members() []string {
 	return ms
 }
 
-// Namespaces are the hosts in which programs can be run.
+// Namespaces are the machines of this lab in which programs can be run.
 func (l *Lab) Namespaces() []string {
 	hosts := slices.Concat([]string{Client}, l.Hosts(), l.Members())
 	if l.state.Router {

@@ -14,7 +14,7 @@ func (c *Cards) Reconfigure(p *config.Pair) {
 }
 
 // passChanges gives the settings of the last Reconfigure to the data path. A data path that is
-// opened later needs that too, because it starts with the settings in w.Pair. The caller holds
+// opened later needs that too, because it starts with the settings in w.VMConfig. The caller holds
 // w.moment.
 func (w *Network) passChanges() {
 	if w.now != nil && w.changed != nil {

@@ -153,7 +153,7 @@ func (s sink) micros(us float64) {
 	}
 }
 
-// peers, paths and pairs make a family's function from one that writes the metrics of a single
+// peers, paths and vms make a family's function from one that writes the metrics of a single
 // other host, network path or VM. Its name becomes the first label.
 func peers(tell func(sink, *api.Peer)) func(sink, *Snapshot) {
 	return func(s sink, n *Snapshot) {

@@ -54,7 +54,7 @@ func AddVM(ctx context.Context, file, entry, replace string, check bool) (*Chang
 		return nil, err
 	}
 	left := site.ListRemoved(was)
-	for _, name := range left { // the new guest may have their names, taps and paths
+	for _, name := range left { // the new VM may have their names, taps and paths
 		if old, err = config.RemovePair(file, old, name); err != nil {
 			return nil, err
 		}

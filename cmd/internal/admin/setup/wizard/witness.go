@@ -64,7 +64,7 @@ func checkWitnessIdentity(ctx context.Context, cfg *config.Config) error {
 		return nil
 	}
 	e := site.FollowWitness(cfg).Arbiter.Etcd
-	// The arbiter retries until the deadline of ctx, which may be that of setup's codes.
+	// The client of etcd retries until the deadline of ctx, which may be that of setup's codes.
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.Timeout.D(), etcd.DefaultTimeout))
 	defer cancel()
 	a, err := etcd.Open(ctx, etcd.Config{
