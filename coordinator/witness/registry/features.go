@@ -45,6 +45,11 @@ var requiredFeatures = [...]string{
 	"machine-traits", "test-bridge",
 }
 
+// announces reports whether the host is known to have a feature, and lacks whether it is known not
+// to have it. Both are false for nil, which is a host that has not described itself.
+func (n *Node) announces(feature string) bool { return n != nil && slices.Contains(n.Answers, feature) }
+func (n *Node) lacks(feature string) bool     { return n != nil && !n.announces(feature) }
+
 // rollCall is announced by a host that writes signs of life to the witness.
 const rollCall = "roll-call-1"
 
@@ -53,7 +58,7 @@ const accessEnds = "access-ends-1"
 
 // KnowsAccessEnds reports whether the host that n describes accepts a token with an end, and
 // refuses a revoked certificate. An older host does neither.
-func (n *Node) KnowsAccessEnds() bool { return slices.Contains(n.Answers, accessEnds) }
+func (n *Node) KnowsAccessEnds() bool { return n.announces(accessEnds) }
 
 // Features returns the features that this colod announces.
 func Features() []string {
@@ -65,7 +70,7 @@ const agentPort = "agent-port-1"
 
 // LacksAgentPort reports whether the host that n describes is known to lack that feature. The file
 // coordinator/peer/agent_port.go can be deleted with this method.
-func (n *Node) LacksAgentPort() bool { return n != nil && !slices.Contains(n.Answers, agentPort) }
+func (n *Node) LacksAgentPort() bool { return n.lacks(agentPort) }
 
 // LocateAgentPortNote returns the path of an empty file in a host's state directory. The file exists
 // if the named other host had that feature when it was last seen.
@@ -73,18 +78,15 @@ func LocateAgentPortNote(stateDir, host string) string {
 	return filepath.Join(stateDir, "agent-port-"+host)
 }
 
-// Features returns the features that this colod announces.
 // newAuthorities is announced by a host that takes part in a replacement of the authorities.
 const newAuthorities = "new-authorities-1"
 
 // ReplacesAuthorities reports whether the host that n describes takes part in that.
-func (n *Node) ReplacesAuthorities() bool { return slices.Contains(n.Answers, newAuthorities) }
-
-// Features returns the features that this colod announces.
+func (n *Node) ReplacesAuthorities() bool { return n.announces(newAuthorities) }
 
 // HasRollCall reports whether the host that n describes writes signs of life, so that their absence
 // means something. n is nil for a host that has not described itself.
-func (n *Node) HasRollCall() bool { return n != nil && slices.Contains(n.Answers, rollCall) }
+func (n *Node) HasRollCall() bool { return n.announces(rollCall) }
 
 // ExplainTooOld says why no protection may begin with the host that n describes, and what to do.
 // It returns "" if the host has all required features. n is nil for a host that has not described
@@ -94,7 +96,7 @@ func (n *Node) HasRollCall() bool { return n != nil && slices.Contains(n.Answers
 // lost. Only a new copy of a VM is refused, to that host and from it.
 func (n *Node) ExplainTooOld() string {
 	for _, feature := range requiredFeatures {
-		if n != nil && !slices.Contains(n.Answers, feature) {
+		if n.lacks(feature) {
 			return fmt.Sprintf("host %s has colod %s, which is too old: upgrade that host to e72ed8ef first", n.Name, n.Colod)
 		}
 	}
@@ -106,10 +108,10 @@ func (n *Node) ExplainTooOld() string {
 const trialScreen = "trial-screen-1"
 
 // GivesTrialScreen reports whether the host that n describes has that feature. n may be nil.
-func (n *Node) GivesTrialScreen() bool { return n != nil && slices.Contains(n.Answers, trialScreen) }
+func (n *Node) GivesTrialScreen() bool { return n.announces(trialScreen) }
 
 // exec is announced by a host that runs commands in its VMs.
 const exec = "exec-1"
 
 // LacksExec reports whether the host that n describes is known to lack that feature. n may be nil.
-func (n *Node) LacksExec() bool { return n != nil && !slices.Contains(n.Answers, exec) }
+func (n *Node) LacksExec() bool { return n.lacks(exec) }
