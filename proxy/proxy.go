@@ -22,7 +22,7 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// Path controls the kernel's filters between the guest's tap and the uplink.
+// Path controls the kernel's filters between the VM's tap and the uplink.
 type Path interface {
 	SetMode(netfilter.Mode) error
 	// With WatchOuterPorts and OpenInlet, a secondary keeps the segments that switches flood to its
@@ -178,7 +178,7 @@ type Proxy struct {
 	role role
 	// mode is the path's mode as this proxy last set it, or 0 if it has not set one.
 	mode netfilter.Mode
-	// pool provides the buffers for the guest's frames.
+	// pool provides the buffers for the VM's frames.
 	pool pool
 	// seqadj holds the connections that have survived a takeover and must be rewritten.
 	seqadj *seqadj.Table
