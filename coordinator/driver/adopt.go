@@ -13,6 +13,9 @@ import (
 
 // This file checks a QEMU that an earlier run of colod has left running, before the driver adopts
 // it. A secondary that has loaded only part of a checkpoint must never take over.
+//
+// d.disks keeps the records of the VM's disk images (package storage). The state connection carries
+// the VM's memory and checkpoints between the hosts.
 
 // adoptedLoad is how long a secondary that an earlier run of colod has left may take to complete
 // its checkpoint.

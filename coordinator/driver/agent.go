@@ -2,6 +2,9 @@ package driver
 
 import "colod/qmp/agent"
 
+// This file gives access to the guest agent: the program inside the VM that runs commands, freezes
+// file systems and sets the clock for colod. d.speaking says that this host has the primary.
+
 // explainPause returns why the VM, and so its guest agent, does not run, or "" if it runs. The
 // pause of a checkpoint does not count.
 func (d *Driver) explainPause() string {

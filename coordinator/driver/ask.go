@@ -10,6 +10,10 @@ import (
 
 // This file passes requests, such as start, stop and switchover, to the pair machine, and returns
 // its answer to the caller.
+//
+// The loop is the goroutine that runs the pair machine (loop.go). A worker runs the jobs that may
+// block, in order (worker.go). d.Custody keeps colod from launching a second QEMU while one runs
+// the VM without colod (package custody).
 
 // requests holds the requests that the pair machine has not answered yet. Only the loop uses it.
 type requests struct {

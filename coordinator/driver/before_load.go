@@ -9,7 +9,11 @@ import (
 )
 
 // This file keeps the devices of a secondary usable. It prepares them for the load of each
-// checkpoint, and reacts when QEMU has given one up.
+// checkpoint, and reacts when QEMU has flagged a virtio device as broken. A reset before the next
+// load repairs such a device (qemucheck/devices.go).
+//
+// The state connection carries the checkpoints from the primary's host. d.speaking says that this
+// host has the primary.
 
 // beforeLoad returns the function that prepares the secondary's QEMU for the load of each
 // checkpoint, or nil if there is no QEMU. It is called on the goroutine of the state connection.

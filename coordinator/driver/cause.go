@@ -9,7 +9,8 @@ import (
 )
 
 // This file translates between Go's errors and the causes of the pair machine, whose events and
-// actions carry an error only as a sentence.
+// actions carry an error only as a sentence. A cause (pair.Cause) is a code beside that sentence,
+// so that no decision depends on its words.
 
 // findLaunchCause returns the cause of the error with which QEMU's launch has failed.
 func findLaunchCause(err error, isSecondary bool) pair.Cause {

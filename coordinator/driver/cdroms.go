@@ -6,10 +6,15 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file checks that this host has the same CD images as the primary's host, before it runs a
+// secondary. The request for a secondary (pair.Prepare) has the size of each CD image, and in
+// CDSamples a digest of its beginning.
+
 // excuseCDs drops the digests from the request if this host has run the VM before, so that only the
-// sizes of the CD images can refuse the secondary. It returns the difference that they have shown,
-// if any. Seeds that were built on each host differ in their timestamps, and a VM that was
-// protected with them must stay so.
+// sizes of the CD images can refuse the secondary. It returns the difference that the comparison
+// with the digests has shown, if any. The reason is cloud-init's seed images: if each host has
+// built its own, they differ in their timestamps, and a VM that was protected with them must stay
+// protected.
 func (d *Driver) excuseCDs(from string, p *pair.Prepare) (difference string) {
 	if len(p.CDSamples) == 0 || statedir.ReadWorking(d.stateDir, d.cfg.Name).Values == nil {
 		return ""

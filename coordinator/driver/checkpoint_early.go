@@ -26,7 +26,9 @@ import (
 // Without the code below, a checkpoint would begin with two round trips. In the first, the data
 // paths of the two hosts exchange the marks "begin" and "ready". In the second, the primary's QEMU
 // asks the secondary's QEMU to stop. If the state relay on the primary's host replies in place of
-// the secondary, the mark, the request and the state travel together.
+// the secondary, the mark, the request and the state travel together. The state relay carries the
+// VM's memory between the two QEMUs (package relay). It belongs to a session (type protection),
+// which is the time in which one primary and one secondary belong together.
 
 // beginEarly lets the state relay reply in place of the secondary, if the relay can. That saves the
 // checkpoint two round trips. It is called before the data paths hold the output.

@@ -15,6 +15,10 @@ import (
 // checkpoint. A runahead.Lead tracks how far the secondary really is. The functions here make the
 // disk writes, a repeated trigger and a takeover safe in that time. checkpoint_early.go lists the
 // related files.
+//
+// A session (type protection) is the time in which one primary and one secondary belong together
+// (sessions.go). Its relay carries the checkpoints between the two QEMUs. The trigger is the
+// command that makes the primary's QEMU take a checkpoint.
 
 // openLead lets the session's primary run ahead of its checkpoints. memory is the size of the VM's
 // memory, in bytes.

@@ -14,6 +14,9 @@ import (
 // This file handles checkpoints that take long. It keeps a large checkpoint from timing out while
 // it makes progress, and shows pauses beyond checkpoint.max_pause in the status.
 // checkpoint_early.go lists the related files.
+//
+// A session (type protection) is the time in which one primary and one secondary belong together
+// (sessions.go). Its relay carries the VM's memory between the two QEMUs, and counts the bytes.
 
 const (
 	// leastTransferRate, in bytes of memory per second, is a little less than a network of 100

@@ -13,6 +13,10 @@ import (
 // This file decides when the driver asks the pair machine for a checkpoint, once output waits for
 // one. That happens after a difference, and in epoch mode when the VM sends. The request is made at
 // once, or after the wait of checkpoint_gather.go. checkpoint_early.go lists the related files.
+//
+// A checkpoint covers the output that the VM sent before it, which may then be released. A session
+// (type protection) is the time in which one primary and one secondary belong together
+// (sessions.go). The loop is the goroutine that runs the pair machine (loop.go).
 
 // gathering is the state of a session's wait for the VM's answers to other clients.
 type gathering struct {

@@ -9,7 +9,8 @@ import (
 )
 
 // This file gives other parts of colod, such as backups, their turns at QEMU (platform.Turn)
-// between checkpoints. checkpoint_early.go lists the related files.
+// between checkpoints. A turn is the right to work on QEMU, which one job has at a time.
+// checkpoint_early.go lists the related files.
 //
 // No turn at the primary's QEMU may overlap a checkpoint. A command that reopens or deletes a block
 // node flushes the other host's disk, and QEMU waits for that with its main lock held. The
@@ -17,7 +18,9 @@ import (
 // the state (run_on_cpu in tcg_log_global_after_sync). The two QEMUs would then wait for each
 // other.
 
-// turnBarrier postpones jobs from the trigger of a checkpoint until its end.
+// turnBarrier postpones jobs from the trigger of a checkpoint until its end. The trigger is the
+// command that makes QEMU take the checkpoint. A session is the time in which one primary and one
+// secondary belong together (sessions.go), so its end also ends the checkpoint.
 type turnBarrier struct {
 	mu        sync.Mutex
 	session   context.Context // of the checkpoint under way; nil if there is none

@@ -64,6 +64,7 @@ import (
 // Terms and names from other files:
 //   - A session (type protection) is the time in which one primary and one secondary belong
 //     together (sessions.go).
+//   - The VM's entry is its part of the configuration (config.Pair).
 //   - Overlays are the temporary layers that hold a secondary's own disk writes.
 //   - A divergence is a difference between the outputs of the two copies. An epoch is the time
 //     between two checkpoints. In epoch mode, output is not compared, and waits for the next

@@ -9,6 +9,9 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file keeps colod from making a secondary of a VM whose processor QEMU emulates in software.
+// QEMU calls that accelerator tcg, and uses it where KVM is not available.
+
 // noCopy explains why a VM without KVM is not protected. QEMU misses some of the memory that such a
 // VM has changed, so the secondary is damaged after some checkpoints. Its checkpoints can also hang
 // (seen with QEMU 7.2 and 10.0).

@@ -12,8 +12,9 @@ import (
 )
 
 // This file runs an administrator's command in the VM. Only the primary's guest agent gets the
-// command, so the secondary has its effects only after a checkpoint. The result is output of the
-// VM like any other, and is held until a takeover can no longer undo the command.
+// command, so the secondary has its effects only after a checkpoint. The result is output of the VM
+// like any other, and is held until a takeover can no longer undo the command. The command is then
+// called covered.
 
 var errPrimaryLeft = errors.New("the VM has been shut down, or has left this host")
 

@@ -17,6 +17,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file carries out pair.Fence. Fencing makes sure that a lost host is off, by a command that
+// the administrator has configured. The daemon decides whether that host may be switched off
+// (Network.PassFencing in hosts.go).
+
 // fenceOutput is how many bytes from the end of the fencing command's output are kept.
 const fenceOutput = 1 << 10
 

@@ -21,6 +21,10 @@ import (
 // This file checks that a host can really run a VM's secondary: its processor must have the VM's
 // features, and its bridges the VM's MTU. It also makes a secondary the first process to be killed
 // if its host runs out of memory.
+//
+// A session (type protection) is the time in which one primary and one secondary belong together
+// (sessions.go). Its field asked is the primary's request for this secondary, which describes the
+// VM. Traits are the details of the virtual hardware that were chosen at the VM's boot (traits.go).
 
 // describeCPU returns the processor model for a secondary: that of the primary, without the
 // features that the primary lacks.

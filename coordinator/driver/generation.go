@@ -12,8 +12,11 @@ import (
 	"colod/internal/util/statefile"
 )
 
-// This file keeps the VM generation ID, for a VM whose vm.args have the device for one. The ID
-// changes whenever the VM is set back, and otherwise stays the same on whichever host the VM
+// This file keeps the VM generation ID, for a VM whose vm.args have the device for one. The
+// operating system in the VM reads the ID to notice that it was set back, as to a snapshot. The ID
+// has nothing to do with the generation of the ownership record.
+//
+// The ID changes whenever the VM is set back, and otherwise stays the same on whichever host the VM
 // starts. The primary's host draws a new ID, and each secondary gets it as a trait (traits.go).
 // Both hosts store it, so a host that has the VM's present disks also has its present ID.
 //

@@ -32,6 +32,7 @@ import (
 //   - Facts are what a host reports about itself, such as its free memory and its QEMU (package
 //     placement).
 //   - A host in the state Ready has no copy of the VM.
+//   - The VM's entry is its part of the configuration.
 
 // factsWait is how long a host that has just started may take to find out what it can run. Until
 // then there is no known reason against that host, although the VM might not work there. After this

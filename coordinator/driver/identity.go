@@ -33,8 +33,8 @@ import (
 // Terms and names from other files:
 //   - The loop is the one goroutine that runs the pair machine, which makes all decisions for the
 //     VM (loop.go).
-//   - A period is a span of the history in which one host wrote the disks. A generation is a
-//     version of the ownership record.
+//   - A period (identity.Epoch) is a span of the history in which one host wrote the disks, and
+//     Head is the newest period. A generation is a version of the ownership record.
 //   - Histories have parted if each of two hosts has writes that the other lacks. A host is
 //     replaced if another machine has taken its name.
 //   - Images are in doubt if they may lack writes. A Worth's Lost says why the images may be

@@ -59,8 +59,8 @@ const (
 
 const newestFile = "newest-record"
 
-// openNotes reads the notes that an earlier colod has stored, and makes the pair machine's first event
-// from them.
+// openNotes reads the notes that an earlier colod has stored, and makes the pair machine's first
+// event from them.
 func openNotes(o notesOptions, boot uint64) (*notes, pair.Start) {
 	n := &notes{notesOptions: o}
 	var err error

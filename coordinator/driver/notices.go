@@ -12,6 +12,10 @@ import (
 // This file sends and takes notices. These are messages between the two drivers that the pair
 // machines do not see: QEMU's version, a reboot of the VM, and the cause of a loss. It also keeps a
 // VM away from hosts whose QEMU version has failed to work with the primary's.
+//
+// A session (type protection) is the time in which one primary and one secondary belong together,
+// and s.With is its other host (sessions.go). In the state Syncing, the VM is being copied to a new
+// secondary.
 
 // sendNotice sends a notice to the session's other host, if there is a session. Any goroutine may
 // call it.

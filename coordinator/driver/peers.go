@@ -8,8 +8,9 @@ import (
 	"colod/coordinator/witness/rollcall"
 )
 
-// Peers are the other hosts that have a part in a VM. Peers tells the pair machine when one of them
-// connects or is lost. It is safe for concurrent use.
+// Peers are the other hosts of a VM: those that its configuration lists, and those that Meet has
+// added, such as a spare. Peers tells the pair machine when one of them connects or is lost. It is
+// safe for concurrent use.
 type Peers struct {
 	post     func(pair.Event)
 	ifUp     func(name string, fn func())
@@ -17,12 +18,14 @@ type Peers struct {
 
 	mu    sync.Mutex
 	names []string
-	stake rollcall.Stake // this host's role, copy and cards, for a roll call (package rollcall)
+	stake rollcall.Stake // see Stake
 
 	lost sync.Map // the names of the hosts whose last report was Down
 }
 
-// Stake returns what the VM had on this host after the pair machine's last event.
+// Stake returns the role, the copy and the network cards that the VM had on this host after the
+// pair machine's last event. They are for the roll call, in which hosts that have lost contact
+// report to the witness (package rollcall).
 func (p *Peers) Stake() rollcall.Stake {
 	p.mu.Lock()
 	defer p.mu.Unlock()

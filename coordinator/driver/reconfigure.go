@@ -10,8 +10,9 @@ import (
 	"colod/coordinator/site"
 )
 
-// Reconfigure makes p the VM's entry, and keeps the VM's protection. It refuses an entry that
-// differs in a key which needs a new driver. After any other error, call it again.
+// Reconfigure makes p the VM's entry, which is its part of the configuration. The VM stays
+// protected. It refuses an entry that differs in a key which needs a new driver. After any other
+// error, call it again.
 //
 // The hosts need not do this at the same time. Only the primary's host compares output and starts
 // checkpoints, and in each checkpoint it tells the other host whether output is buffered.

@@ -10,7 +10,9 @@ import (
 	"colod/compare/recording"
 )
 
-// This file records the input of a VM's comparison, for colod replay.
+// This file records the input of a VM's comparison, for colod replay. Reports (reports.go) is the
+// driver's part for one VM's divergences. Its Payload is the setting that limits how much of the
+// VM's data may be stored, and can forbid a recording.
 
 // observeTimeout limits each request to the data path.
 const observeTimeout = 10 * time.Second

@@ -19,7 +19,9 @@ import (
 	"colod/proxy"
 )
 
-// This file stores the reports on a VM's divergences. Package report makes their content.
+// This file stores the reports on a VM's divergences. A divergence is a difference between the
+// output of the two copies. A collector (package report) makes the reports' content, and writes
+// their files.
 
 // reportsOptions are what Reports needs from the VM's driver.
 type reportsOptions struct {
@@ -32,8 +34,8 @@ type reportsOptions struct {
 	Present func() *config.Pair
 }
 
-// Reports writes and reads the divergence reports of one VM. Without a collector it drops what it
-// is given, because reports must never keep a VM from running.
+// Reports writes and reads the divergence reports of one VM. If the collector could not be started,
+// Reports drops what it is given, because reports must never keep a VM from running.
 type Reports struct {
 	reportsOptions
 	Dir        string         // of the reports
@@ -117,7 +119,7 @@ func (r *Reports) TakeDivergence(ev proxy.Diverged, card string) {
 	}
 }
 
-// Session notes that a protection begins.
+// Session notes that the comparison with a new secondary begins.
 func (r *Reports) Session() {
 	if c := r.collector.Load(); c != nil {
 		c.Session()

@@ -6,6 +6,8 @@ import (
 )
 
 // Sample returns the VM's metrics: its status st, and the counters that the status lacks.
+// d.views.traffic asks the data paths for their counters (view.go), and d.teller counts the faults
+// in the VM's timeline (say.go).
 func (d *Driver) Sample(st *api.PairStatus) metrics.VM {
 	p, _ := d.views.traffic.ask()
 	s := metrics.VM{Status: st, Traffic: p.Stats, Took: d.stats.Hists(), Reports: d.Reports.Stats(), Faults: d.teller.faults.Load()}

@@ -13,6 +13,13 @@ import (
 	"colod/coordinator/witness"
 )
 
+// This file connects the driver with the packages storage and backup, which manage the VM's disks.
+// These packages do not import the driver, so they get functions from it.
+//
+// The history says which host wrote the disks in which period (identity.go). The Book has this
+// host's record of each image file (package images). A wish is a stored request to restart the VM
+// (wish.go). A host is replaced if another machine has taken its name.
+
 // openDisks creates the parts that manage the VM's disks and backups, and gives them what they need
 // of the driver.
 func (d *Driver) openDisks(history identity.History) {

@@ -11,9 +11,10 @@ import (
 	"colod/qmp"
 )
 
-// This file handles the traits of a VM's machine (hardware.Traits): details that do not follow
-// from the configuration alone, such as a network card's MTU. They are chosen when the VM boots,
-// and its secondary must have the same.
+// This file handles the traits of a VM's machine (hardware.Traits): details that do not follow from
+// the configuration alone, such as a network card's MTU. They are chosen when the VM boots, and its
+// secondary must have the same. A fallback is a report that the VM runs in a slower or weaker way
+// than usual (package fallback).
 
 // chooseTraits returns the traits of a VM that boots now.
 func (d *Driver) chooseTraits(cfg *config.Pair) hardware.Traits {

@@ -6,6 +6,10 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file words the VM's status for a host that has no copy of the VM, and has lost contact with
+// the primary's host. A view is a copy of the pair machine's state (view.go). Its record is the
+// ownership record, in which Ended says that the VM was shut down, deleted or released.
+
 // explainLostPrimary returns the reason for the status of a host that has no copy of the VM, and
 // cannot reach the primary's host. In any other case it returns "". Such a host can do nothing, and
 // the pair machine's own reason dates from its last contact with the primary.

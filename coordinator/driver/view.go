@@ -26,6 +26,9 @@ import (
 //     VM (loop.go).
 //   - A probe asks a part of the driver, and waits for at most viewLimit. Without an answer, it
 //     returns the last value and since when the part is silent (probe.go).
+//   - A session is the time in which one primary and one secondary belong together (sessions.go).
+//     The partner is the host of the VM's other copy, and the VM's entry is its part of the
+//     configuration.
 //   - In the ownership record, Ended says that the VM was shut down, deleted or released to run
 //     without colod.
 //   - A wish is a stored request to restart the VM (wish.go). A cancelled wish can also stand for a

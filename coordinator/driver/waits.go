@@ -13,7 +13,7 @@ import (
 )
 
 // This file measures how long the VM waits for the other host. The supervision's judge (package
-// pace) decides from these figures whether a slow host holds the VM back.
+// lag) decides from these figures whether a slow host holds the VM back.
 //
 // Terms and names from other files:
 //   - A session (type protection) is the time in which one primary and one secondary belong

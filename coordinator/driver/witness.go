@@ -11,6 +11,10 @@ import (
 
 // This file carries out the pair machine's requests to the witness: it reads and changes the VM's
 // ownership record.
+//
+// The loop is the goroutine that runs the pair machine (loop.go). It must not block, so a worker
+// (worker.go) makes the requests. d.notes stores what this host must still know of the record after
+// a restart (notes.go).
 
 // AnnounceWitness tells the pair machine that this host has moved to another witness. A protected
 // VM would not notice, because its ownership record is not being read.

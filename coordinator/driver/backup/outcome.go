@@ -9,6 +9,7 @@ import (
 )
 
 // This file remembers how the VM's last regular backup has ended, also across a restart of colod. A
+// regular backup is one whose command reports its outcome to the daemon, such as the nightly one. A
 // VM's identity (package vmid) distinguishes it from an earlier VM of the same name.
 
 const outcomeKind = "colod-backup-outcome-1"

@@ -14,6 +14,10 @@ import (
 
 // This file backs up a VM that is shut down. Its images are read on the host that ran it last. A
 // backup never delays the VM's start: a start ends the backup.
+//
+// In the ownership record, Ended says that the VM was shut down, and the generation grows with each
+// change. So the backup keeps the generation of the shutdown in b.stop, and any other generation
+// means that the VM may have been started. The reader is the client that fetches the data by NBD.
 
 var errStarted = api.WithCode(api.CodeTemporary, errors.New("the VM was started during its backup; start the backup again"))
 

@@ -27,7 +27,8 @@ import (
 // The terms of this file: An epoch is the time from one checkpoint to the next. A divergence is a
 // difference between the output of the two copies. The "bound" is checkpoint.max_pause, unless
 // epoch.latency_bound is named. A surge is a sudden load for which the sampler has ended an epoch
-// early. A probe is the short epoch after a surge, which measures that load.
+// early. A probe is the short epoch after a surge, which measures that load. A session is the time
+// in which one primary and one secondary belong together.
 
 // Cadence schedules the checkpoints of one VM. The pair machine's goroutine owns it.
 type Cadence struct {

@@ -15,6 +15,12 @@ import (
 	"colod/proxy"
 )
 
+// This file treats all network cards of a VM as one. A card's "path" is its devices and filters in
+// the kernel, and not a network between hosts. Its data path holds and compares its frames. Network
+// (network.go) has both for one card.
+//
+// A released QEMU keeps running without colod. A foreign tap is that of a QEMU which colod adopts.
+
 // Cards are the network cards of one VM. Each card has its own path through the kernel, its own
 // data path and its own link to the other host. An operation on the VM as a whole, such as a
 // checkpoint, is done on all of them.

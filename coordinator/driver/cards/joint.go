@@ -112,10 +112,10 @@ func (j *joint) onAllCards(fn func(*Network) error) error {
 }
 
 // Speak makes a data path release the VM's output without a secondary. It calls first, which is one
-// of three methods. RunUnprotected lets the traffic of an unprotected VM flow, BecomeUnprotected lets a primary continue
-// unprotected, and Promote lets a secondary take over. The data path may have another role than the
-// caller thinks, such as when its link to the other host was never made. Then Speak tries the three
-// methods until one fits the role.
+// of three methods. RunUnprotected lets the traffic of an unprotected VM flow, BecomeUnprotected
+// lets a primary continue unprotected, and Promote lets a secondary take over. The data path may
+// have another role than the caller thinks, such as when its link to the other host was never made.
+// Then Speak tries the three methods until one fits the role.
 func Speak(ctx context.Context, d platform.VMDataPath, first func(platform.VMDataPath, context.Context) error) error {
 	err := first(d, ctx)
 	for _, other := range []func(platform.VMDataPath, context.Context) error{platform.VMDataPath.BecomeUnprotected, platform.VMDataPath.Promote, platform.VMDataPath.RunUnprotected} {
@@ -127,8 +127,8 @@ func Speak(ctx context.Context, d platform.VMDataPath, first func(platform.VMDat
 	return err
 }
 
-// RunUnprotected, BecomeUnprotected and Promote use Speak, because the cards of one VM may be in different roles. If
-// protection ends while it is being set up, some cards have had no link yet.
+// RunUnprotected, BecomeUnprotected and Promote use Speak, because the cards of one VM may be in
+// different roles. If protection ends while it is being set up, some cards have had no link yet.
 
 func (j *joint) RunUnprotected(ctx context.Context) error {
 	return j.onAllCards(func(w *Network) error { return Speak(ctx, w, platform.VMDataPath.RunUnprotected) })

@@ -9,8 +9,10 @@ import (
 	"colod/netfilter"
 )
 
-// This file repairs a card's path after other programs have changed or deleted its devices. Watch
-// calls it.
+// This file repairs a card's path after other programs have changed or deleted its devices. The
+// path is the card's part in the kernel: QEMU's tap, the uplink at the bridge, and the filters
+// between them. Watch (watch.go) calls the functions here. The data path (w.data) reads and writes
+// the frames on those devices.
 
 // replugLimit is how long the data path may take to open its sockets again.
 const replugLimit = 5 * time.Second

@@ -14,7 +14,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// Watch repairs the paths of a VM, and reports whether clients can reach the VM by them.
+// Watch repairs the paths of a VM, and reports whether clients can reach the VM by them. A path is
+// one network card's devices and filters in the kernel (network.go), which other programs may
+// change or delete.
 type Watch struct {
 	Cards   *Cards
 	HasQEMU func() bool        // reports whether the VM has a QEMU on this host

@@ -2,6 +2,10 @@ package clock
 
 import "time"
 
+// This file chooses the moment of a correction, which sets the clock inside the VM forward by its
+// lag: the time that pauses have cost (clock.go). A difference is one between the output of the two
+// copies. A prompt agent is a guest agent that reads and sets the clock at the same moment.
+//
 // Only the primary gets a correction. The two copies then have different clocks, so the next output
 // that contains a time would cost a checkpoint. While differences cause checkpoints anyway, a
 // correction is therefore made right before one of them. Only a prompt agent is fast enough.

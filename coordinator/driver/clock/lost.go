@@ -5,8 +5,10 @@ import (
 	"time"
 )
 
-// Loss adds up the pauses of a guest whose clock is not being set. The total follows the VM from
-// host to host. It is a lower bound, because the pauses just before a takeover are not passed on.
+// Loss adds up the pauses of a VM since the clock of its operating system (the guest) was last
+// known to be right. That clock does not advance in a pause, so it is behind by the total. The
+// total follows the VM from host to host. It is a lower bound, because the pauses just before a
+// takeover are not passed on.
 type Loss struct{ total atomic.Int64 }
 
 // Add counts a pause of the primary. Those of a secondary do not count, because each checkpoint

@@ -14,6 +14,9 @@ import (
 // This file carries the console's log over a takeover. The secondary's host keeps a copy of what
 // the primary printed. In a takeover that copy becomes the older part of the log. So the VM has one
 // continuous log, although two QEMUs wrote it and the first one's host may be lost.
+//
+// The log is the file into which QEMU writes the VM's serial console, in QEMU's run directory dir.
+// qmp.LogBefore names the file with its older part.
 const (
 	fileCopy    = "console.copy"
 	filePartial = "console.copy.part" // lacks the newest output yet

@@ -15,6 +15,9 @@ import (
 	"colod/qmp"
 )
 
+// This file opens the serial console and the screen of a VM for people, on the primary's host only.
+// The log is the file into which QEMU writes the console's output (console.go).
+
 // QEMU is the QEMU process to whose console and screen people can connect.
 type QEMU interface {
 	platform.Serial

@@ -38,6 +38,8 @@ const (
 	filePicture    = "screen.png"
 )
 
+// kinds are the crashes that QEMU reports: a panic of the VM's kernel, a panic after which that
+// kernel writes a dump, and a hang that the VM's watchdog device has detected.
 var kinds = []pair.CrashKind{pair.CrashPanic, pair.CrashDump, pair.CrashHang}
 
 // Options are what Crashes needs from the VM's driver.

@@ -11,6 +11,9 @@ import (
 	"colod/internal/util/coarse"
 )
 
+// This file finds the virtio devices of a secondary that QEMU has flagged as broken. A repair is a
+// reset of the secondary right before it loads the next checkpoint (devices.go).
+
 const (
 	devicePoll = 2 * time.Second
 	// patientLooks is for how many polls a repair may wait for its checkpoint.

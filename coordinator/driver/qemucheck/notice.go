@@ -9,7 +9,8 @@ import (
 )
 
 // This file defines the message in which a VM's two drivers inform each other about their QEMUs.
-// The pair machine does not see it, and losing one costs no safety.
+// The pair machine does not see it, and losing one costs no safety. A session is the time in which
+// one primary and one secondary belong together. The timeline is the list that colod events shows.
 
 // NoticeKind is the message's name on the wire.
 const NoticeKind = "qemu-notice"

@@ -17,7 +17,8 @@ import (
 )
 
 // This file warns, while a VM still has its secondary, that a newly installed QEMU cannot take the
-// running VM. Every new secondary runs in the installed QEMU, so such a VM needs a shutdown.
+// running VM. Every new secondary runs in the installed QEMU, so such a VM needs a shutdown. The
+// warning is a fallback: an entry in the status that lasts as long as its cause (package fallback).
 
 // upgradePoll is short, because an administrator asks right after the installation.
 const upgradePoll = time.Second

@@ -16,14 +16,14 @@ import (
 )
 
 // Memory runs the first copy of a VM's memory to the secondary, and keeps its progress for the
-// status.
+// status. QEMU makes that copy as a live migration, while the VM runs.
 type Memory struct {
 	from   atomic.Pointer[platform.Running] // the QEMU that is being copied; nil if none is
 	copied atomic.Pointer[api.MemoryCopied]
 }
 
-// Copy copies the VM to the other host through the session's socket, and returns when both copies
-// run.
+// Copy copies the VM to the other host through sock, and returns when both copies run. sock is the
+// unix socket at which colod takes QEMU's migration stream (Session.Sock in session.go).
 func (m *Memory) Copy(ctx context.Context, qemu *platform.Running, sock string, log zerolog.Logger) (resumed time.Time, err error) {
 	if err := qemu.MakeCopyable(ctx, qemu.Aside); err != nil {
 		return time.Time{}, err

@@ -9,6 +9,11 @@ import (
 	"time"
 )
 
+// This file has the first message on a new connection between two hosts, which says to which VM and
+// session the connection belongs. A session is the time in which one primary and one secondary
+// belong together. A connection's class is its purpose: state carries the VM's memory, and disk its
+// writes. The token proves that the sender knows the session's secret (streams.go).
+
 // maxGreeting is the greatest length of a greeting.
 //
 // A connection of class state or disk begins with a greeting, inside TLS where that is used: the

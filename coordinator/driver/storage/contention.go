@@ -10,8 +10,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// The regular comparison of the disks runs in the background, and gives way while the VM is short
-// of processors. This file detects that shortage.
+// colod regularly compares the disks of both hosts in the background (verify.go). That comparison
+// gives way while the VM is short of processors. This file detects that shortage.
 
 const (
 	// The VM lacks processors if one of its virtual CPUs has waited for more than 1/contendedPart

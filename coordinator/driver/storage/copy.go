@@ -28,6 +28,7 @@ import (
 //   - else what differs by digests anywhere.
 //
 // The terms of this file:
+//   - A session is the time in which one primary and one secondary belong together (session.go).
 //   - The "talk" is the hosts' exchange of messages about their images (link.go).
 //   - The overlays hold what a secondary has written. A takeover commits them into its images.
 //   - A round is a numbered moment at which both hosts have flushed their images. The primary's

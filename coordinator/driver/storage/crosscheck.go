@@ -17,7 +17,8 @@ import (
 //
 // The offer is the first message of the "talk", in which the hosts prepare a copy (link.go). With
 // it, the secondary's host sends its "terms": the disks that need a crosscheck, and where each may
-// differ. Package images chooses them.
+// differ. Package images chooses them. That package also keeps the records (k.Book), which are a
+// host's notes on what each of its images holds.
 
 // planCrosscheck returns the crosscheck that the other host has asked for, or nil. begin is called
 // when the crosscheck has passed.

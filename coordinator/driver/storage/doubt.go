@@ -19,7 +19,8 @@ import (
 //
 // A trail is a host's note of the session and the round in which its images were last equal to
 // another host's (trail.go). A round is a numbered moment at which both hosts have flushed their
-// images. A trail's lease is the time up to which a change of an image counts as the VM's own.
+// images. A session is one period of replication with that host. A trail's lease is the time up to
+// which a change of an image counts as the VM's own.
 //
 // k.Book has the records of the images (package images). The ledger, which k.layout keeps, is a
 // separate note of an unfinished copy or takeover. The overlays hold what a secondary has written,

@@ -12,7 +12,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// This file gives access to the inventory of what only this host may have (package images).
+// This file gives access to the inventory: the list of a VM's data that may exist only on this
+// host. It has the images that were kept from being overwritten, the snapshots that no other host
+// has, and local backups. An images.Book makes the list. The findings are the stored results of
+// comparing both hosts' disks (verify.go).
 
 // NoteBackup takes the outcome of this host's last regular backup of the VM, which may be nil.
 func (k *Disks) NoteBackup(o *api.BackupOutcome) {
@@ -34,7 +37,7 @@ func ListInventory(l *disk.Layout, host string) []api.KeptImage {
 }
 
 // ListHostInventory returns what only this host may have of all VMs that it has had. It needs no
-// daemon, and no entries of the VMs.
+// daemon, and no configuration of the VMs.
 func ListHostInventory(cfg *config.Config) (all []api.KeptImage) {
 	root := machine.Disks(&config.Pair{}, cfg.StateDir).Dir
 	vms, _ := os.ReadDir(root) // a host that never had a VM has no such directory

@@ -15,9 +15,10 @@ import (
 	"colod/qmp/disk/activitylog"
 )
 
-// This file has the protocol between the two hosts of a session for their disks. The primary's host
-// makes all connections, and the secondary's host serves them. Around each copy they hold a "talk":
-// a short exchange of JSON messages about their images.
+// This file has the protocol for the disks between the two hosts of a session, which is one period
+// of replication (session.go). The primary's host makes all connections, and the secondary's host
+// serves them. Around each copy they hold a "talk": a short exchange of JSON messages about their
+// images.
 //
 // The messages use these terms:
 //   - A trail says when a host's images were last equal to another host's (trail.go).

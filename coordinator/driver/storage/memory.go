@@ -18,6 +18,9 @@ import (
 // memory to a file and to another host at the same time. So the VM runs unprotected while its
 // memory is saved. At the end it is paused for a moment, for the rest of the memory and for the
 // disks. Then it is protected again, while the snapshot's disks are still being copied.
+//
+// r.layout manages the files of the VM's disks and snapshots on this host, and a disk.Saved
+// describes one snapshot. snapshots.go takes the snapshot, and calls the functions here.
 
 // endProtection leaves the VM unprotected, until an event pair.Saving reports that its memory is no
 // longer being saved.

@@ -10,7 +10,8 @@ import (
 )
 
 // A VM may depend on another VM's image or snapshot, for example as its backing file. This file
-// keeps such images from being deleted or replaced.
+// keeps such images from being deleted or replaced. A disk.Saved describes a snapshot. Package
+// vmfiles knows which files each VM of this host uses.
 
 // findNeeded returns the snapshot without the images that a VM depends on. first describes the
 // first such image, and is nil if there is none.

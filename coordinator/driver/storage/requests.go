@@ -71,8 +71,8 @@ type RequestOptions struct {
 	StoreWish func(ctx context.Context, w restart.Wish, may func(*pair.Machine) error) error
 	ReadWish  func() restart.Progress
 	Backups   Backups
-	// DescribeVM describes the QEMU that runs here, for a later QEMU that is to resume from its memory.
-	// Fits returns why no QEMU on this host can resume from memory with that description.
+	// DescribeVM describes the QEMU that runs here, for a later QEMU that is to resume from its
+	// memory. Fits returns why no QEMU on this host can resume from memory with that description.
 	DescribeVM func() (json.RawMessage, error)
 	Fits       func(vm json.RawMessage) error
 }

@@ -14,7 +14,8 @@ import (
 )
 
 // A restore is a rollback (rollback.go) whose new images come from a backup in the request, and not
-// from a snapshot on this host.
+// from a snapshot on this host. The VM is shut down, gets the new images, and is started again. Its
+// former images become a snapshot. r.layout manages these files on this host.
 
 // CheckRestore returns why the VM cannot be restored now from the backup that req describes.
 func (r *Requests) CheckRestore(req api.RestoreRequest) error {

@@ -19,7 +19,8 @@ import (
 
 // The primary's host keeps an activity log of the regions that the VM writes. After a failure, only
 // those regions have to be compared. This file starts the log and keeps it small, by rounds.
-// docs/dev/resync.md has the steps.
+// docs/dev/resync.md has the steps. A session is one period of replication with the other host
+// (session.go).
 //
 // A round is a numbered moment at which both hosts have flushed their images. A "trap" is a block
 // node through which QEMU reports a write to colod before it carries the write out (package disk,

@@ -20,6 +20,9 @@ import (
 // waits in the kernel, and nothing wakes it. The disk here may hang. But the storage of both hosts
 // may also stall together, as while a SAN changes its controller, and a takeover then only costs
 // the protection. So while QEMU is blocked, both hosts probe their disks.
+//
+// A probe syncs each image and reads one block of it. A session is one period of replication with
+// the other host (session.go), and a talker exchanges its messages, each a word (link.go).
 
 const (
 	// mostBlocked is how long QEMU must be blocked before the disk counts as hung. It leaves some

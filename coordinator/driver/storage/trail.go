@@ -24,11 +24,11 @@ import (
 // primary has recorded. The trail is removed before any other write. docs/dev/resync.md has the
 // argument, and trailfile.go stores the trail.
 //
-// A round is a numbered moment at which both hosts have flushed their images (rounds.go). The
-// trail's lease is the time up to which a change of an image counts as the VM's own. The ledger is
-// the host's note of an unfinished copy or takeover. In this file, incoming says that the QEMU to
-// be launched is a secondary, and chosen that an operator has forced the start from the images
-// here.
+// A session is one period of replication with another host (session.go). A round is a numbered
+// moment at which both hosts have flushed their images (rounds.go). The trail's lease is the time
+// up to which a change of an image counts as the VM's own. The ledger is the host's note of an
+// unfinished copy or takeover. In this file, incoming says that the QEMU to be launched is a
+// secondary, and chosen that an operator has forced the start from the images here.
 //
 // Other files define these terms:
 //   - The activity log lists the regions that the primary has written since the last round

@@ -7,6 +7,10 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file reports whether the VM may be started from this host's images, which is called their
+// worth. k.Book compares each image file with colod's record of it (package images). k.layout keeps
+// the note that the images are outdated or an unfinished copy (package disk).
+
 // Worth returns the objections to starting the VM from the images here, for the pair machine. There
 // are none if these are the images with which the VM ran last. ran says that the VM has run before:
 // a new VM may begin with any image.

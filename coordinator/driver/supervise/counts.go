@@ -7,14 +7,25 @@ import (
 	"colod/coordinator/health/metrics"
 )
 
-// This file has the metrics of the supervision, which are counted by the kind of the supervised
-// part.
+// This file has the metrics of the supervision. A part is anything whose health the Supervisor
+// checks periodically, such as the witness or a VM's QEMU (part.go). Failures are counted by the
+// kind of the part, so that the metrics have the same labels for any number of VMs and hosts.
 
-// partKinds are the kinds of supervised part, as the metrics name them.
+// partKinds are the kinds of supervised part, as the metrics name them. supervise.go explains the
+// named constants. The other kinds are:
+//   - vm: a VM's QEMU process, which fails if it hangs.
+//   - guest: the operating system inside a VM.
+//   - network: the devices and filters of a VM's network cards on this host.
+//   - output: a VM's secondary, which fails if it has stopped sending.
+//   - setup: a VM for which colod cannot make a driver.
+//   - node: the connection to another host. path is one of the networks to that host.
+//   - arbiter-part: a component of the witness that could fail unnoticed.
+//   - heartbeats: this host's heartbeats to the other hosts.
+//   - run_dir: the directory of the sockets, which must be writable.
 var partKinds = []string{PartAPI, PartWitness, "arbiter-part", PartCertificate, "guest", "heartbeats", PartListen, PartLoop, "network", "node", PartNotify, "output", partPace, "path", PartProxy, "run_dir", "setup", PartStateDir, PartStorage, "vm"}
 
 // classifyPart returns the kind of a part. That is the last element for pair/NAME/PART, "path" for
-// node/NAME/PATH, "arbiter-part" for arbiter/NAME, and otherwise the first element.
+// node/NAME/path/NUMBER, "arbiter-part" for arbiter/NAME, and otherwise the first element.
 func classifyPart(part string) string {
 	words := strings.Split(part, "/")
 	switch {

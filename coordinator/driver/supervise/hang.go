@@ -10,8 +10,8 @@ import (
 )
 
 // This file has two judges, which only compute. HangJudge decides whether a QEMU hangs or is held
-// back, from the checks in qemu.go. DeafJudge decides whether the secondary has stopped sending, from
-// the counters that vm.go reads.
+// back, from the checks in qemu.go. DeafJudge decides whether the secondary has stopped sending,
+// from the counters that vm.go reads.
 //
 // A QEMU "hangs" if it does nothing at all. The VM is "held back" if it runs, but a slow processor
 // or disk of either host keeps it waiting. The monitor is QEMU's control connection (QMP).
@@ -19,7 +19,7 @@ import (
 // A "part" is what is slow, such as this host's processor or the other host's disk (lag.Part), and
 // a verdict names a part and the reason. Strain is the time that QEMU has waited for a part of this
 // host, minus all other time (strain.go). So strain grows only while QEMU waits more than half of
-// the time. Lag is a similar sum of the VM's waits for the other host (package pace).
+// the time. Lag is a similar sum of the VM's waits for the other host (package lag).
 
 // HangLook is the interval at which a QEMU is checked.
 const HangLook = 200 * time.Millisecond
@@ -244,7 +244,7 @@ const (
 )
 
 // Outputs holds the counters of a protected primary's data path at one check. They count from an
-// arbitrary start.
+// arbitrary start. A session is the time in which one primary and one secondary belong together.
 type Outputs struct {
 	Session  string // the session that they belong to; "" if there is none
 	Boots    uint64 // starts and resets of the VM on this host

@@ -7,8 +7,9 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// ReadProcess reads a process's state and processor time from /proc (proc(5)). ok is false if the
-// process does not exist.
+// ReadProcess reads a process's state and processor time from /proc (proc(5)). It fills those
+// fields of vitals (hang.go) that show whether a QEMU works, is stopped, or waits for a disk. ok is
+// false if the process does not exist.
 func ReadProcess(pid int) (v vitals, ok bool) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	s, err := procstat.Dir(dir)

@@ -13,7 +13,7 @@ import (
 // This file watches one QEMU for two kinds of trouble. QEMU "hangs" if its monitor does not
 // respond, it uses no processor time, and it is not just waiting for the other host. The VM is
 // "held back" if a disk or the processors of this host, or the disk or QEMU of the other host, are
-// too slow. A verdict (package pace) names that slow component.
+// too slow. A verdict (package lag) names that slow component.
 //
 // A Part is one periodic check of the Supervisor, with its own entry in the status. There are two
 // here. The part "vm" takes all measurements, and fails for a hang. The part partPace only shows
@@ -37,10 +37,10 @@ type qemuWatch struct {
 	fail    func(error)               // fails the part partPace, which shows the verdict
 }
 
-// WatchQEMU checks whether a QEMU hangs or is held back, until the returned function is called. waits
-// reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it depends
-// on the other host. hung receives the reason for a hang. VMOptions.HeldBack receives the verdict
-// on a slow part.
+// WatchQEMU checks whether a QEMU hangs or is held back, until the returned function is called.
+// waits reports whether QEMU may be waiting for the other host's QEMU in a checkpoint, and how it
+// depends on the other host. hung receives the reason for a hang. VMOptions.HeldBack receives the
+// verdict on a slow part.
 func (p *VM) WatchQEMU(qemu platform.Monitored, waits func() (state bool, disk Awaits), hung func(reason string)) (end func()) {
 	if p.by == nil {
 		return func() {}

@@ -9,9 +9,9 @@ import (
 )
 
 // This file finds out whether this host holds the VM back, by giving QEMU too little processor time
-// or a slow disk. Such a host is called sick. Package pace judges the other host.
+// or a slow disk. Such a host is called sick. Package lag judges the other host.
 //
-// A "look" is one reading of QEMU's usage. The lag is the sum that package pace keeps of the VM's
+// A "look" is one reading of QEMU's usage. The lag is the sum that package lag keeps of the VM's
 // waits for the other host, and lag.MostLag is the lag at which that host counts as too slow. The
 // pair machine acts on the verdicts (coordinator/pair/sick.go). A protected VM leaves a sick
 // primary's host only if the secondary is the faster copy (Verdict.IsOvertaken).
@@ -29,9 +29,9 @@ const (
 	starvedRatio = 10
 )
 
-// The secondary counts as the faster copy if three things hold. It had at least leastFirst recent
-// answers before the primary. It was first firstRatio times as often as the primary. And its lag is
-// below fasterLag, so the VM hardly waits for it.
+// The secondary counts as the faster copy if three things hold. It has recently sent at least
+// leastFirst answers to clients before the primary did. It was first firstRatio times as often as
+// the primary. And its lag is below fasterLag, so the VM hardly waits for it.
 const (
 	leastFirst = 3
 	firstRatio = 4
@@ -112,7 +112,7 @@ func (s *strain) addAnswers(now lag.Session) {
 }
 
 // findSickness returns which part of this host holds the VM back. isDispensable selects the shorter
-// limit, secondaryStrain. behind is that of the other host.
+// limit, secondaryStrain. behind is the lag of the other host.
 func (s *strain) findSickness(isDispensable bool, behind time.Duration) lag.Verdict {
 	limit := primaryStrain
 	if isDispensable {

@@ -1,6 +1,7 @@
 // Package supervise checks the parts of a host periodically, and detects a QEMU that hangs, a host
 // that holds a VM back, or a secondary that has stopped sending. It only reports failures; the VM's
-// pair machine decides what to do.
+// pair machine decides what to do. A part is anything whose health a periodic check can tell
+// (part.go).
 //
 // A system that hangs inside the VM is only reported, because it hangs in both copies. A VM that an
 // operator has paused does not count as hung, because QEMU's monitor still answers.
@@ -107,8 +108,8 @@ func VMPart(vm, part string) string { return "pair/" + vm + "/" + part }
 // The parts of a VM that colod cannot work without. systemd's watchdog is fed only while all of
 // them respond.
 const (
-	PartLoop  = "loop"
-	PartProxy = "proxy"
+	PartLoop  = "loop"  // the driver's event loop
+	PartProxy = "proxy" // the data path
 )
 
 // Vital returns the event loops and data paths that have been in the state Failed for at least

@@ -12,6 +12,10 @@ import (
 	"colod/qmp/disk/diskflow"
 )
 
+// This file measures what a QEMU gets of its host: how long its threads run or wait for a
+// processor, and how long its disk requests take. From that usage, strain.go decides whether this
+// host slows the VM. A look is one such measurement, and they are strainLook apart.
+
 // usageMeter turns the counters of the kernel and of QEMU into a [usage].
 type usageMeter struct {
 	at            time.Time

@@ -9,6 +9,11 @@ import (
 	"colod/coordinator/driver/supervise/lag"
 )
 
+// This file starts the periodic checks of one VM. Each check is a part, with its own entry in the
+// status (part.go). They cover the driver's event loop, the data path, the operating system in the
+// VM, the devices of its network cards, and the secondary's output. qemu.go adds the checks of
+// QEMU.
+
 // VMOptions holds the probes and the callback for the supervision of one VM.
 type VMOptions struct {
 	// VM is the name of the VM.
@@ -19,13 +24,14 @@ type VMOptions struct {
 	Data func()
 	// Looks checks the guest operating system of the copy that the clients reach.
 	Looks func(context.Context) error
-	// Network checks the VM's network paths.
+	// Network checks the devices and filters of the VM's network cards on this host.
 	Network func() error
 	// Outputs returns the counters of each network card, always in the same order.
 	Outputs func() []CardOutputs
 	// Deaf is called if the secondary has stopped sending.
 	Deaf func(reason string)
-	// HeldBack is called, again and again, while a part of either host holds the VM back.
+	// HeldBack is called, again and again, while a slow processor, disk or QEMU of either host
+	// holds the VM back.
 	HeldBack func(lag.Verdict)
 	// CheckStall, if set, is called about once a second with the longest time for which a thread of
 	// QEMU has waited in the kernel without being woken. It returns why this host's disk counts as

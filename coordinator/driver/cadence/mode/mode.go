@@ -11,8 +11,8 @@ type Kind uint8
 
 // The kinds.
 const (
-	Lockstep Kind = iota
-	Epoch
+	Lockstep Kind = iota // output is compared
+	Epoch                // output waits for the next checkpoint
 )
 
 // Config holds the settings of one VM.

@@ -28,8 +28,9 @@ import (
 // Other files define these terms:
 //   - The "notes" are the records of the images (book.go). The ledger is a separate note of an
 //     unfinished copy or takeover.
-//   - An epoch is a time in which one host wrote the VM's disks, and a host's Head is its newest
-//     one. A gap names epochs whose writes an image may lack.
+//   - An epoch is a time in which one host wrote the VM's disks, and not the time between two
+//     checkpoints. A host's Head is its newest epoch. A gap names epochs whose writes an image may
+//     lack.
 //   - A finding is the result of comparing a file with its record, and a doubt is a reason why the
 //     two may not match. A "strange" image is absent, unknown, another file or spoiled
 //     (examine.go).

@@ -13,6 +13,11 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file reads what identifies an image file, and what shows that the file was written. The
+// records of the images (book.go) store both, so that colod notices an image that was exchanged or
+// changed while no QEMU had it open. A block device has a seal instead of times: a checksum of its
+// beginning.
+
 // File identifies an image file, and shows whether it was written. Modified stays 0 for a block
 // device, because the times of a device node say nothing about writes.
 type File struct {

@@ -15,8 +15,12 @@ import (
 )
 
 // The inventory answers which data of a VM only this host may have, besides the VM's present disks.
-// Whatever shows such data, deletes a VM or gives up a host asks it. The renamed images in it come
-// from kept.go.
+// Whatever shows such data, deletes a VM or gives up a host asks it. It lists images that were
+// renamed to make way for a copy (kept.go), images that differ from another host's or are
+// unfinished copies, snapshots and backups.
+//
+// A Book has this host's record of each image of one VM (book.go). A record is Partial if a copy
+// from another host has not filled the image yet.
 
 // NoteDifference registers whether a comparison has found that the images here differ from another
 // host's. It never waits.

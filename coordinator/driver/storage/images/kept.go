@@ -18,7 +18,11 @@ import (
 )
 
 // An image that a copy must not overwrite is renamed to PATH.former, and later to its lasting name
-// PATH.undamaged. This file lists such images for the operator.
+// PATH.undamaged. Under the first name it is called a former image, and under the second a kept
+// one. This file lists such images for the operator.
+//
+// A Book has this host's records of one VM's images (book.go). The inventory is the list of all
+// data that only this host may have (inventory.go), and includes the renamed images.
 
 // keptNote says why a file is kept. The file's name alone protects it, so this note may be lost.
 type keptNote struct {

@@ -10,7 +10,8 @@ import (
 )
 
 // A path may stop leading to its image: a mount is missing, or covers the file that QEMU has open.
-// This file detects both cases.
+// This file detects both cases. It uses the Book's record of each image (book.go), which has the
+// file's identity and its mount point from when a QEMU last opened it.
 
 // findMount returns the top directory of the file system that holds a file, or would hold it.
 func findMount(path string) string {

@@ -7,6 +7,15 @@ import (
 	"colod/coordinator/pair/identity"
 )
 
+// This file protects the disks that a rollback has replaced, on the secondary's host. The source is
+// the host from which the disks are copied here. Former images are those that this host has renamed
+// to make way for that copy. b.spare lists the ones that are proven to be ancestors, which are
+// earlier states of the source's disks, and so may be deleted.
+//
+// The history lists the epochs of the disks: the periods in which one host wrote them. Head is the
+// newest epoch, and a generation is an epoch's number. A gap names epochs whose writes an image may
+// lack (book.go).
+//
 // A rollback or a restore gives the VM disks that lack its earlier writes, although the history
 // continues. The replaced disks become a snapshot on the primary's host. Until this host has that
 // snapshot, the proof that an older image is an ancestor rests on a host that may be lost. So:

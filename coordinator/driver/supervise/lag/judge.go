@@ -36,7 +36,8 @@ const MostLag = 12 * time.Second
 const mostStalled = 20 * time.Second
 
 // mostSluggish replaces mostStalled for a sluggish secondary. It is shorter, because the spell of
-// such a host may end and begin again several times in its first seconds.
+// such a host, which is its present period of lag or stalls, may end and begin again several times
+// in its first seconds.
 const mostSluggish = 15 * time.Second
 
 // mostOutput keeps a single wait for output, such as one that spans a pause, from reaching MostLag.
@@ -81,7 +82,8 @@ const (
 	EitherTurn        // only the state of the primary's threads can tell
 )
 
-// Session is what the primary's driver knows of a session. The counters only grow within it.
+// Session is what the primary's driver knows of a session, which is the time in which one primary
+// and one secondary belong together. The counters only grow within it.
 type Session struct {
 	Name            string // "" if this host is no primary with a secondary
 	Turn            Turn
