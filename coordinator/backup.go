@@ -7,6 +7,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file watches the directory of the nightly backups (the key backup.to), which is often on a
+// network share. If the share were not mounted, a backup would fill the host's own disk instead.
+
 // backupMountInterval is the pause between two looks at the mount of backup.to.
 const backupMountInterval = 5 * time.Second
 

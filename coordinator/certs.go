@@ -18,6 +18,10 @@ import (
 )
 
 // This file reloads the host's certificates while the daemon runs, and warns before they expire.
+//
+// An authority is a certificate authority that signs the site's certificates. A "replacement" is
+// the work of colod cert replace, which exchanges the authorities themselves. etcd holds its state.
+// d.id has this host's certificate, and d.arb is the witness.
 
 // certificatesEvery is how often the host's certificate files are read. After SIGHUP they are read
 // at once.

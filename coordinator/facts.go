@@ -17,8 +17,12 @@ import (
 )
 
 // This file describes the host: its QEMU, processors, memory and features. The description goes to
-// the registry and to the other hosts, which use it to choose a host for a secondary. Hosts send it
-// to each other in the facts message, together with the state of their VMs.
+// the registry and to the other hosts, which use it to choose a host for a secondary. The registry
+// is the part of the witness in which hosts publish such facts. Hosts send it to each other in the
+// facts message, together with the state of their VMs.
+//
+// A view is the state of one VM as one host sees it. The timeline is the list that colod events
+// shows. A fallback is a slower or weaker way in which colod works because a host lacks something.
 
 // factsKind is the kind of the message in which a host describes itself.
 const factsKind = "facts"

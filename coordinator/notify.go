@@ -15,6 +15,9 @@ import (
 
 // This file connects the daemon to package notify, which sends mail and other messages to
 // administrators. It gives that package the condition of each VM.
+//
+// The timeline is the list that colod events shows. The registry is the part of the witness in
+// which each host publishes its "views": the state of each VM as that host sees it (registry.go).
 
 // openNotify starts sending messages about the VMs, if the configuration names a recipient.
 func (d *Daemon) openNotify() {

@@ -18,6 +18,10 @@ import (
 
 // This file makes the Daemon the peer.Handler. It finds the driver or the part of the host that each
 // report, message and connection of the other hosts is for.
+//
+// In its "facts", a host describes itself and its VMs (facts.go). The timeline is the list that
+// colod events shows. A session is the life of one secondary, with its connections. A connection's
+// class is its purpose. A roll call asks the witness whether a silent host is still alive.
 
 // HandleUp greets a host that has connected, and informs the drivers.
 func (d *Daemon) HandleUp(host string) {

@@ -19,6 +19,9 @@ import (
 // This file writes this host's entries to the registry, and reads those of the other hosts. The
 // registry is the part of the witness in which hosts publish information about themselves and their
 // VMs. It shows the whole site to administrators, and lets spares and other hosts find each other.
+//
+// A spare is a host that may run the secondary of a VM that does not list it. A link is this host's
+// control connection to another host. A view is the state of one VM as one host sees it.
 
 // registryEvery is how often a host gives the registry a sign of life, writes what has changed, and
 // reads which other hosts there are.

@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// This file counts the failed starts of the daemon itself, and delays the next start after many of
+// them.
+
 // systemd restarts colod at once, because the VMs are unprotected meanwhile. It never gives up,
 // because a mistake may be repaired at any time. To keep a start that fails again and again cheap,
 // colod itself waits after more than quickStarts failures. (systemd can do that from version 254

@@ -14,6 +14,10 @@ import (
 	"colod/internal/sys/diskspace"
 )
 
+// This file has the regular checks of the host's directories and free space, which supervise.go
+// registers. state_dir holds what colod must keep across a reboot. An error that is marked with
+// supervise.Certain appears in the status at once, without a second check.
+
 // checkStateDir returns an error if state_dir cannot be written. The VMs keep running without it,
 // so nobody would otherwise notice the fault before the directory is needed.
 func (d *Daemon) checkStateDir(context.Context) error {

@@ -28,8 +28,8 @@ import (
 // takeover.
 //
 // A witness has an identity, which each host stores so that it notices another witness at the same
-// address. colod witness accept gives a new witness an identity of the same lineage as its
-// predecessor's, with a higher rank.
+// address. colod witness accept replaces a lost witness. A witness and its successors form a
+// "lineage", and a witness's "rank" is the number of its predecessors (package witnessmove).
 
 // keptWitness is the file in state_dir that holds the witness's identity. It is not called
 // "arbiter", because state_dir may have a directory of ownership records with that name.

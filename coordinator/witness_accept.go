@@ -18,7 +18,8 @@ import (
 )
 
 // This file has the daemon's side of colod witness accept, with which the hosts change to a new
-// witness, or to a new address of their witness. Package witness has the procedure.
+// witness, or to a new address of their witness. Package witnessmove has the procedure. A witness
+// and its successors form a "lineage". d.arb is this host's client of the witness.
 
 var errNoEtcd = errors.New("the witness of this host is not etcd")
 

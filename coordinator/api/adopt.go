@@ -1,5 +1,8 @@
 package api
 
+// This file has the JSON types of colod adopt and colod release. To adopt a VM is to take control
+// of a QEMU that another program, such as libvirt, has started. To release a VM is the opposite.
+
 // AdoptRequest asks colod to adopt a running QEMU, which colod has not started, as a VM's primary.
 type AdoptRequest struct {
 	// Path of a QMP socket of that QEMU, which no other program uses; if empty, the socket of the

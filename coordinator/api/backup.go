@@ -12,6 +12,10 @@ import (
 	"colod/internal/util/jsonl"
 )
 
+// This file has the API with which a command makes a backup. The daemon holds a temporary snapshot
+// of the VM's disks. The command reads that snapshot by NBD (the network block device protocol),
+// and reports its progress.
+
 // BackupRequest asks for a snapshot of a VM's disks, to be read while the VM runs.
 type BackupRequest struct {
 	// Take the snapshot without asking the guest agent to freeze the file systems for a moment.

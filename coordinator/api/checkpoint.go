@@ -4,6 +4,10 @@ import (
 	"time"
 )
 
+// A checkpoint's time is divided into five phases that follow each other: buffer, request,
+// transfer, load and release. The VM's "state" is the memory and device data that the checkpoint
+// sends. A VM "runs ahead" if it resumes before the secondary has loaded that state.
+
 // CheckpointRecord is one checkpoint that this host took as the primary. Times are in milliseconds.
 type CheckpointRecord struct {
 	N       uint64    `json:"n"`       // number of the checkpoint since colod started

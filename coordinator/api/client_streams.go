@@ -10,6 +10,10 @@ import (
 	"colod/internal/util/history"
 )
 
+// This file has the Client's methods for a VM's events, measurements and checkpoints, and for colod
+// adopt and colod release. An event is one change of a VM's state. The function stream (client.go)
+// reads an answer that has one JSON value per line.
+
 // Select calls fn for each event that q selects, until ctx ends, fn returns an error or the daemon
 // stops. With q.NoFollow, it also ends after the last existing event.
 func (c *Client) Select(ctx context.Context, q EventQuery, fn func(Event) error) error {

@@ -4,6 +4,10 @@ import (
 	"colod/coordinator/witness/registry"
 )
 
+// This file has the answer to GET /v1/cluster. "Cluster" means the whole site here, and not etcd's
+// members. The registry is the part of the witness in which hosts publish facts about themselves
+// and their VMs.
+
 // Cluster is what one host knows of all hosts and VMs.
 type Cluster struct {
 	Node string `json:"node"` // host that answers

@@ -4,6 +4,10 @@ import (
 	"time"
 )
 
+// This file has the part of a VM's status that describes its disks. Each host has its own image of
+// a disk. A new secondary gets a copy of the primary's images. If that copy would overwrite data
+// that may exist nowhere else, the host renames its image and "keeps" it for a person to decide.
+
 // DiskStatus is the condition of a VM's disks, and of their replication to the other host.
 type DiskStatus struct {
 	Out uint64 `json:"out"` // bytes from the primary's QEMU to the secondary's

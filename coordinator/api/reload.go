@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file has the API of colod reload. A "setting" is a value that all hosts of the site share,
+// such as one from colod set. It overrides the hosts' configuration files.
+
 // ReloadAnswer is the result of reading the configuration file again.
 type ReloadAnswer struct {
 	File    string         `json:"file"`    // path of the file that was read

@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// This file has the API with which a command restores a VM from a backup. It also has the requests
+// that fetch a backup's data besides the disks, and that report how a backup has ended. A "regular"
+// backup is one that recurs, such as the nightly one.
+
 // BackupMachine is what a backup holds of a VM besides its disks.
 type BackupMachine struct {
 	// The VM's description: JSON with the keys of colod.yaml.

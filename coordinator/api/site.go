@@ -8,6 +8,11 @@ import (
 	"time"
 )
 
+// This file has the API of colod site and colod set, and of the commands that add or remove a VM, a
+// device or a host. The site's "description" is the data that all hosts share. Its "settings"
+// override the hosts' configuration files, and a "pending" setting waits for the VM's next start. A
+// VM's "entry" is its configuration on one host.
+
 // CodeWrongChange is the code of an error in a SiteChange itself.
 const CodeWrongChange = "wrong_change"
 

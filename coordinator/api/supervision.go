@@ -2,6 +2,10 @@ package api
 
 import "time"
 
+// Each host checks its "parts" regularly, and the status lists the results. A part is anything that
+// can fail by itself, such as a VM's QEMU, another host or the witness. Package supervise runs the
+// checks.
+
 // SupervisedPart is the condition of one part that the host's colod supervises.
 type SupervisedPart struct {
 	// Name of the part: pair/NAME/loop, .../proxy, .../vm, .../pace, .../guest, .../output,

@@ -8,6 +8,10 @@ import (
 	"net/http"
 )
 
+// This file has the API of colod trial. A trial shows that two hosts can protect a VM, by running a
+// small temporary VM on them. A full trial also takes the steps below: it protects that VM, moves
+// it, and imitates the loss of its host. Package trial does the work.
+
 // TrialRequest begins a trial: a test VM that belongs to no configuration runs on this host and on
 // another host, as long as a client keeps asking about it. The request is one line. The VM's kernel
 // and its initial file system follow that line in the body.
@@ -42,8 +46,12 @@ type TrialLook struct {
 
 // The steps of a full trial, for [TrialLook].
 const (
+	// TrialProtect begins to copy the VM to the other host, which then runs the secondary.
 	TrialProtect = "protect"
-	TrialMove    = "move"
+	// TrialMove is a switchover: the two hosts exchange their roles.
+	TrialMove = "move"
+	// TrialSilence imitates the loss of the primary's host, for the trial's VM only. That host
+	// freezes its QEMU and sends no message about the VM, so the other host has to take over.
 	TrialSilence = "silence"
 )
 

@@ -5,6 +5,10 @@ import (
 	"net/http"
 )
 
+// This file has the API of colod witness accept, with which the hosts change to a new witness after
+// the old one was lost, or to a new address of their witness. Each witness has an identity, and a
+// host uses only the witness whose identity it has stored.
+
 // WitnessRequest asks all hosts to accept as their witness the etcd that now answers at their
 // configured endpoints.
 type WitnessRequest struct {

@@ -7,6 +7,9 @@ import (
 	"colod/coordinator/api"
 )
 
+// This file words the result of colod witness accept, with which the hosts change to a new witness,
+// or to a new address of their witness.
+
 // DescribeWitness returns the lines that tell an administrator what accepting a witness has done.
 func DescribeWitness(req api.WitnessRequest, a *api.WitnessAnswer) []string {
 	line, again := "The new witness is in use on "+strings.Join(a.Moved, ", ")+".", "colod witness accept"

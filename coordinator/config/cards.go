@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// This file handles a VM's network cards. A VM has the key network for one card, or the list
+// networks for several. A card's tap is QEMU's device on the host, and its uplink joins the tap to
+// the bridge.
+
 // MaxCards is how many network cards a VM may have.
 const MaxCards = 8
 

@@ -9,6 +9,10 @@ import (
 	"colod/qmp"
 )
 
+// This file checks the key cdroms, which lists a VM's CD images. A checker (validate.go) collects
+// findings, each with its key, what is wrong, and how to fix it. ck.has is false for a key that is
+// missing or has a problem already.
+
 // cdroms checks the CDs of a VM. images has the owner of each disk image, by path.
 func (ck checker) cdroms(p *Pair, key string, images map[string]imageOwner) {
 	if n := len(p.CDROMs); n > qmp.MaxCDROMs {

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file handles the key vm.on_crash, which says what happens when the VM's operating system
+// crashes or hangs: colod reboots the VM (reboot), or leaves it for a person (stay).
+
 // RebootCrashed reports whether colod reboots a VM that has crashed.
 func (vm *VM) RebootCrashed() bool { return vm.OnCrash == "reboot" }
 

@@ -9,6 +9,10 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file checks the key disks. A checker (validate.go) collects findings, each with its key,
+// what is wrong, and how to fix it. Each host has its own image of a "replicated" disk. A "shared"
+// disk is one image that all hosts see, and that the VM can only read.
+
 var (
 	serialNumber  = lazyre.New(`^\w[\w .+:-]{0,35}$`)
 	worldWideName = lazyre.New(`^0x[0-9a-fA-F]{16}$`)

@@ -12,6 +12,11 @@ import (
 	"colod/internal/hardware"
 )
 
+// This file writes and reads one VM's configuration (its "entry" or "description") as JSON, for
+// other hosts and for backups. The site's description is the data that all hosts share (package
+// site). A "newer" key is one that an older release would refuse, so it is stored apart from the
+// entry.
+
 // EncodePair writes the description of a VM as JSON with the keys of the file, so that another host
 // can read it with DecodePair. It omits the fencing command, because each host has its own, and the
 // values of the environment. Both may hold passwords, and other hosts use neither.

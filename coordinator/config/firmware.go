@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file handles the keys vm.firmware and vm.nvram. vm.nvram names the file in which a host
+// keeps the VM's UEFI variables, such as its boot entries.
+
 // UEFI reports whether the VM boots by UEFI.
 func (vm *VM) UEFI() bool { return vm.Firmware == "uefi" }
 

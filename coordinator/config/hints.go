@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file suggests what to write in place of an unknown key. People often use the words of other
+// programs, such as qm (Proxmox VE) and virsh (libvirt).
+
 // usualNames maps words of qm, virsh and QEMU to the keys that mean the same. A suggestion by
 // spelling alone would lead from cpus to cpu.
 var usualNames = map[string]string{

@@ -1,5 +1,8 @@
 package config
 
+// A disk of the kind "shared" is one image that all hosts see. Of any other disk, each host has its
+// own image.
+
 // ListOwnImages returns the size of each disk image of which a host has its own copy, by path.
 func ListOwnImages(vms []*Pair) map[string]int64 {
 	images := map[string]int64{}

@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// This file has the section notify: its keys, and their checks. A checker (validate.go) collects
+// findings, each with its key, what is wrong, and how to fix it.
+
 // Notify configures who gets a message when a VM is in danger.
 type Notify struct {
 	After   Duration `yaml:"after" default:"5m" doc:"How long a VM may be unprotected before a message is sent, and how long a fault such as an unreachable witness may last. Takeovers and interruptions of the service are reported within 30s. If takeovers repeat within a day, their messages can wait for up to an hour."`

@@ -2,6 +2,10 @@ package config
 
 import "fmt"
 
+// This file has the part of colod config check that asks whether this host's QEMU can run each VM
+// that lists the host. A checker (validate.go) collects findings, each with its key, what is wrong,
+// and how to fix it.
+
 // checkVMsOnHost warns of VMs that this host's QEMU cannot run. fault returns the key below vm that
 // is wrong, or "" if none is.
 func (ck checker) checkVMsOnHost(c *Config, fault func(vm *VM) (key, what, cure string)) {

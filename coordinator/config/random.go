@@ -6,6 +6,10 @@ import (
 	"colod/qmp"
 )
 
+// The processor instruction RDRAND gives the primary and the secondary different random numbers.
+// Output that depends on them differs, and each difference costs a checkpoint. This file finds the
+// VMs whose CPU model has that instruction.
+
 // RandomNumberCosts lists the VMs whose processor makes the two copies draw different random
 // numbers.
 func (c *Config) RandomNumberCosts() []Problem {

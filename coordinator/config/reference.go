@@ -6,6 +6,8 @@ import (
 	"strings"
 )
 
+// This file makes the reference of all keys from the struct tags of Config (config.go).
+
 // Reference is the content of docs/reference/config.md: all keys with their defaults and sentences.
 func Reference() string {
 	var b strings.Builder

@@ -7,6 +7,10 @@ import (
 	"strings"
 )
 
+// This file writes changed values into the text of a configuration file, as colod config save does.
+// It works on lines, so that comments and layout stay. edit.go has the type list, which locates the
+// VMs' entries in that text.
+
 // ReplacePair replaces the named VM's entry in the text of the file at path. All other text stays.
 func ReplacePair(path string, text []byte, name, entry string) ([]byte, error) {
 	l, err := listIn(path, text)

@@ -7,6 +7,10 @@ import (
 	"slices"
 )
 
+// A spare host may run the secondary of a VM that does not list it. It gets that VM's configuration
+// from another host, and so refuses environment variables and files that it does not know
+// (spare.go).
+
 // Restrictions lists what colod refuses with this correct configuration. Without this list, people
 // would find out when a script stops or a host dies.
 func (c *Config) Restrictions() []Problem {

@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file has the value of the key state.differences. That key says how much of the host's memory
+// colod may use to remember the VM's pages, so that a checkpoint sends only what has changed in
+// them.
+
 // Room is an amount of memory that makes colod faster: a size, or "auto" for an amount that follows
 // from the VM's memory.
 type Room int64 // in bytes; 0 is auto, and a negative value is none

@@ -11,8 +11,12 @@ import (
 	"colod/coordinator/config/policy"
 )
 
-// This file decides what a host accepts of a VM's description that comes from elsewhere: from
-// another host, as on a spare host, or from a backup.
+// This file decides what a host accepts of a VM's description (its configuration) that comes from
+// another host or from a backup. Such a description must not choose the program that runs here, so
+// the VM gets this host's own QEMU binary, environment and fencing command.
+//
+// A spare host is a host with the key spare.bridge. It may run the secondary of a VM that does not
+// list it, and then gets that VM's description from another host.
 
 // OwnQEMU returns the QEMU binary for VMs that this host's own file does not describe.
 func (c *Config) OwnQEMU() string {

@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// This file has the checks that involve several keys, such as the addresses of all hosts, and the
+// check of this host's bridges. A checker (validate.go) collects findings, each with its key, what
+// is wrong, and how to fix it.
+
 // together checks keys against each other. Existing files may break these rules, so the findings
 // are only warnings.
 func (ck checker) together(c *Config) {
@@ -19,7 +23,7 @@ func (ck checker) together(c *Config) {
 	ck.bridges(c)
 }
 
-// minBeat is the shortest interval that package coordinator uses, whatever the file says.
+// minBeat is the shortest interval of heartbeats that package peer uses, whatever the file says.
 const minBeat = Duration(5 * time.Millisecond)
 
 func (ck checker) beat(h Heartbeat) {

@@ -8,6 +8,9 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// colod sets QEMU's option -smp itself, from the key vm.smp. This file checks the one form of -smp
+// that vm.args may have too, which groups the VM's processors into sockets and threads.
+
 var grouping = lazyre.New(`^sockets=([1-9]\d{0,2})(?:,threads=([1-9]))?$`)
 
 // topology reports whether a value of -smp only groups the processors, and checks that vm.smp fills

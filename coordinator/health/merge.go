@@ -17,6 +17,10 @@ import (
 
 // This file builds the overview of a site. Each host contributes a share: an overview of only
 // itself and its VMs. The host that was asked merges the shares.
+//
+// A verdict is the condition of a VM, a host or the witness, with its reason and advice. A host
+// that gives no share is known from its "views": the short state of each VM that it has last
+// published. A "report" here is what one host says of one VM.
 
 // MakeShare returns the parts of a host's share that follow from its status. The other arguments
 // are those of JudgeHost.

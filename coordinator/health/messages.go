@@ -11,6 +11,10 @@ import (
 	"colod/coordinator/witness/registry"
 )
 
+// This file turns a VM's verdict (vm.go) into the condition about which people get mail or other
+// messages. A view is the state of one VM as another host has reported it. A supervised part is
+// something that the daemon checks regularly, such as the witness.
+
 // DescribeVM returns a VM's condition for package notify, which sends messages to people. It
 // runs every second, so it uses only what a host knows without asking: its own status and
 // supervised parts, and the views of the hosts that are alive.

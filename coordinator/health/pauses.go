@@ -10,6 +10,10 @@ import (
 
 // This file finds the checkpoints that took longer than checkpoint.max_pause, and advises what
 // would help.
+//
+// That key limits how long a checkpoint should keep clients waiting. api.CheckpointRecord explains
+// the times and sizes of one checkpoint. The reason "timer" marks a checkpoint that no difference
+// in the output has caused.
 
 const (
 	pageSize = 4096

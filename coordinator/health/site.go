@@ -21,6 +21,10 @@ import (
 	"colod/internal/fallback"
 )
 
+// This file judges the hosts and the witness, and vm.go judges a VM. An issue is one thing in a
+// verdict that needs attention. A finding is an alert that holds now (package alerts), and a trend
+// is a finding that needs the host's past. A share is one host's part of the overview (merge.go).
+
 // Alerts that the verdicts treat specially.
 const (
 	alertWitness     = "ColodArbiterNotReady"

@@ -14,6 +14,11 @@ import (
 )
 
 // This file makes the verdict of one VM from the reports of all its hosts.
+//
+// A verdict has a code, a level, a short label (its "word"), the reason and advice. Its issues are
+// further things that need attention. A report is one host's status of the VM, and Syncing is the
+// state in which the VM is copied to a new secondary. A supervised part is something that a host
+// checks regularly, such as the witness ("arbiter").
 
 // words has the verdict's word for each code that does not read well as it is.
 var words = map[string]string{

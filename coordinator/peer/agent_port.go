@@ -12,7 +12,9 @@ import (
 
 // This file keeps a VM from booting with a port for the guest agent while the site has a host that
 // could not give its secondary that port (registry/features.go). After a power cut, a VM may boot
-// before the other hosts are back, so a note in the state directory says which of them could.
+// before the other hosts are back, so a note in the state directory says which of them could. An
+// older colod cannot make that port. A host's "description" or "entry" is what it has reported of
+// itself (facts.go).
 
 // noteAgentPort stores what a host's new description says of the port. was is the description
 // before it, or nil. The caller does not wait for the disk.

@@ -7,6 +7,9 @@ import (
 )
 
 // This file shares the network to the other hosts among the copies and backups of all VMs.
+//
+// A "copy" is the transfer of a VM's memory and disks to a new secondary. Package copies orders
+// these transfers, and limits their rate.
 
 // CopyRate returns the present limit for copies and backups, in bytes per second.
 func (s *Set) CopyRate() int64 { return int64(s.own.Applied().CopyRate) }

@@ -11,6 +11,10 @@ import (
 
 // This file keeps what the other hosts report of themselves in their facts messages, and answers
 // questions about it. A host's entry is its description of itself, as in the registry.
+//
+// Each host sends that message regularly. The registry is the part of the witness in which hosts
+// publish the same facts. A view is the state of one VM as one host sees it. A spare is a host that
+// may run the secondary of a VM that does not list it.
 
 // Report is the part of a host's facts message that a [Set] keeps.
 type Report struct {

@@ -46,7 +46,7 @@ type beat struct {
 	Steady bool `json:"steady,omitempty"`
 }
 
-// note is a message between the pair machines of one VM.
+// note is a message between the pair machines of one VM, or about the sending host itself.
 type note struct {
 	Name string          `json:"name"` // the VM, or HostItself
 	Kind string          `json:"kind"`

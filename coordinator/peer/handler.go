@@ -7,6 +7,11 @@ import (
 	"colod/coordinator/witness/rollcall"
 )
 
+// This file has the interfaces through which the package reports to the daemon. A link is the
+// control connection to one other host (link.go), and a connection's class is its purpose
+// (preamble.go). A roll call asks the witness whether a silent host is dead or only cut off
+// (rollcall.go).
+
 // Handler gets all that a [Set] reports. HandleUp, HandleDown and HandleMessage are called by a
 // host's link, and must not block (see [LinkOptions]).
 type Handler interface {

@@ -2,6 +2,10 @@ package peer
 
 import "time"
 
+// A frame here is one unit on the control connection to another host, such as a heartbeat, and not
+// an Ethernet frame. That connection "rests" while UDP heartbeats show that both hosts are alive.
+// It then carries only one heartbeat per restEvery (link.go).
+
 // liveness decides from the times of received frames whether the other host
 // is lost. It is pure; times come in.
 //

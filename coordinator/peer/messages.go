@@ -8,6 +8,9 @@ import (
 
 // This file sends and receives the messages on the links, and keeps the newest status that each
 // host has sent of each VM.
+//
+// A link is the control connection to one other host (link.go). Most messages are those of the VMs'
+// pair machines: pair.Status has a host's state of a VM, and pair.Prepare asks for a secondary.
 
 // maxStatuses limits the number of VMs for which another host's status is kept.
 const maxStatuses = 4096

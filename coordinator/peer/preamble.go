@@ -8,6 +8,9 @@ import (
 	"net"
 )
 
+// All connections between two hosts use one TCP port. This file has the preamble, the first bytes
+// of each connection, which tell the listener what the connection is for.
+
 // Class tells what a connection is for.
 type Class uint8
 

@@ -26,6 +26,10 @@ import (
 
 // This file has the Set, which keeps one link to each other host, and reports each host's arrival
 // and loss.
+//
+// A link is the control connection ("ctl") to one host (link.go). A roll call asks the witness
+// whether a silent host is dead or only cut off (rollcall.go). facts.go keeps what the hosts report
+// of themselves.
 
 // OwnHost is what a [Set] reads of this host's present settings.
 type OwnHost interface {

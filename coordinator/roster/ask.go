@@ -16,6 +16,10 @@ import (
 
 // This file has the requests that the roster sends to the API of other hosts. Package server
 // answers them.
+//
+// "Description" has two meanings here. The site's description is the data that all hosts share. A
+// VM's description (registry.Spec) is its configuration. A host fetches that when it is asked for
+// the secondary of a VM that does not list it (spare.go).
 
 // sendExchange sends the site's description to another host, and returns that host's answer.
 func (r *Roster) sendExchange(ctx context.Context, host string, q site.Exchange) (answer site.Exchanged, err error) {

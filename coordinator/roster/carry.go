@@ -19,6 +19,10 @@ import (
 // This file checks in the background whether this host could run a secondary of the VMs of which it
 // has no copy. The status can then show an obstacle before a secondary is needed. To "carry" a VM
 // is to run a copy of it.
+//
+// A spare is a host that may run the secondary of a VM that does not list it. A "demand" is what a
+// copy of a VM needs of a host, such as memory and disk space. The site's description is the data
+// that all hosts share.
 
 // The times between two checks, unless the site changes meanwhile. recheckWithout applies if the
 // last check has found no obstacle. recheckObstacle is shorter, because a person who has removed an

@@ -14,6 +14,10 @@ import (
 
 // A setting may give a VM a CD image that only one of its hosts has. This file has the other hosts
 // fetch that image before the VM's next start, and refuses a CD image that no host has.
+//
+// A setting is a value that all hosts of the site share, as from colod set. It is "pending" until
+// the VM's next start. A spare is a host that runs the secondary of a VM that does not list it, and
+// a takenVM is what the spare stores about that VM (spare.go).
 
 // IsNextCD reports whether a VM gets this CD image at its next start.
 func (r *Roster) IsNextCD(name, path string) bool {

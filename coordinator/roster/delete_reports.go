@@ -9,6 +9,10 @@ import (
 	"colod/coordinator/site"
 )
 
+// A report describes one difference between the output of a VM's two copies. A crash record has the
+// end of the VM's console log. A "removal" is a mark in the data that all hosts share
+// (site.Description), which tells one host that a VM was deleted.
+
 // deleteReports deletes the reports and the crash records of the VMs that were removed from the
 // site, because both hold what a VM has sent or shown. A VM's driver deletes them too, but a host
 // that was off during the deletion has no driver for the VM any more. The caller holds r.changing.

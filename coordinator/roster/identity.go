@@ -9,8 +9,9 @@ import (
 	"colod/internal/vmid"
 )
 
-// A VM's identity tells it from other VMs that have had the same name. settings/identity.go stores
-// it in the description. This file has the events that change it.
+// A VM's identity tells it from other VMs that have had the same name. site/identity.go stores it
+// in the description, the data that all hosts of the site share. This file has the events that
+// change it.
 
 // VMIdentity returns the identity of a VM, or nil if it is not known yet. It takes no lock.
 func (r *Roster) VMIdentity(name string) *vmid.VMIdentity { return r.site.Identity(name) }

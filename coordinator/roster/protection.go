@@ -6,8 +6,8 @@ import (
 	"colod/coordinator/site"
 )
 
-// Some changes of an entry need a new secondary, so the VM is unprotected until it has been copied
-// again. This file finds out whether a change has that effect.
+// Some changes of a VM's entry (its configuration) need a new secondary, so the VM is unprotected
+// until it has been copied again. This file finds out whether a change has that effect.
 
 // explainLoss says why a VM loses its secondary when this host goes from the entry old to next. It
 // returns "" if the VM keeps its secondary, or has none. shared says that the other hosts get the

@@ -210,8 +210,8 @@ func (r *Roster) reloadHost(v *site.View) (changes []api.ConfigChange) {
 	}
 	next.Notify, next.Backup, next.API.Listen, next.Warnings = file.Notify, file.Backup, file.API.Listen, file.Warnings
 	next.Accept, next.CopyRate = file.Accept, file.CopyRate
-	// Follow gives the witness's address that the host really uses. An edit that leads to the same
-	// address needs no restart.
+	// FollowWitness gives the witness's address that the host really uses. An edit that leads to
+	// the same address needs no restart.
 	if !reflect.DeepEqual(next.Arbiter, file.Arbiter) && reflect.DeepEqual(site.FollowWitness(&next).Arbiter, site.FollowWitness(file).Arbiter) {
 		next.Arbiter = file.Arbiter // the file has caught up with the witness's address
 	}

@@ -20,6 +20,10 @@ import (
 //
 // In an ownership record, Ended says that the VM was shut down. A host "holds" a VM if it has the
 // VM's present disks: see listHeld.
+//
+// The site's description is the data that all hosts share. commitSite changes it through the
+// witness, and askHosts sends it to other hosts (site.go). An empty edit only catches up with the
+// witness.
 
 // IsRemoved reports whether a host was removed from the site. It takes no lock.
 func (r *Roster) IsRemoved(host string) bool { return r.site.Description().IsRemoved(host) }

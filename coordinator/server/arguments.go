@@ -10,6 +10,9 @@ import (
 	"colod/coordinator/server/web"
 )
 
+// The keys vm.args (QEMU's arguments) and vm.append (the kernel's command line) may hold a
+// password. This file takes their values out of the responses to callers who may only read.
+
 // addHiding wraps a handler, so that a caller with the role read gets no value of vm.args or
 // vm.append. It works on the finished response, which may come from another host, and also on
 // refusals. All that this role gets below /v1 has one JSON value per line.

@@ -17,6 +17,10 @@ import (
 	"colod/coordinator/driver"
 )
 
+// A command makes each backup, and reports the outcome to its daemon. This file takes that report
+// for a regular backup, such as the nightly one. A host "has a part" in a VM if the VM lists it, or
+// if it has or is getting a copy.
+
 // shareTimeout limits the request that tells another host of a backup. It is shorter than the time
 // for which the command waits for this host's response.
 const shareTimeout = 2 * time.Second

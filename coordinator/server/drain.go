@@ -18,7 +18,8 @@ import (
 )
 
 // A drained host is being emptied for maintenance, and takes no copy of a VM. This file reads and
-// sets that state. The command colod host drain moves the VMs.
+// sets that state. The command colod host drain moves the VMs. A host's "share" is its own part of
+// the site's overview (overview.go).
 
 // draining keeps the stored state and the VMs' pair machines consistent when two requests come at
 // once.

@@ -13,6 +13,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file serves GET /v1/events. An event is one change of a VM's state on this host. A "routine"
+// event is the beginning or the end of a checkpoint. s.kept stores the other events on disk.
+
 // parseEventQuery reads the parameters of GET /v1/events. A duration in since counts back from now.
 func parseEventQuery(r *http.Request, now time.Time) (api.EventQuery, error) {
 	v := r.URL.Query()

@@ -18,6 +18,8 @@ import (
 	"colod/qmp/agent"
 )
 
+// This file answers colod exec, which runs a command inside a VM through QEMU's guest agent.
+
 // routeExec has the primary's host answer a request for a command, if its colod can.
 func (s *Server) routeExec(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	if host := d.LastRecord().Primary; s.peers.Peer(host).LacksExec() {

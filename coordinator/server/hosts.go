@@ -22,7 +22,8 @@ import (
 )
 
 // This file has the routes that act on a named host, and those that run one of colod's own commands
-// in a child process. The web page drains a host or starts a backup with them.
+// in a child process. The web page drains a host or starts a backup with them. A host "has a part"
+// in a VM if the VM lists it, or if it has or is getting a copy.
 
 // hostRoutes registers the routes that are answered by the host that their path names.
 func (s *Server) hostRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {

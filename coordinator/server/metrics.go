@@ -11,6 +11,9 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file collects the figures for Prometheus and for the charts of the web page. A "snapshot"
+// here is the metrics at one moment, and has nothing to do with disks.
+
 // stateNames returns the names of all states of the pair machine.
 func stateNames() []string {
 	var names []string

@@ -17,8 +17,9 @@ import (
 	"colod/internal/sys/diskspace"
 )
 
-// This file collects what this host contributes to the overview (overview.go): its share, and the
-// details of one VM for the web page.
+// This file collects what this host contributes to the overview (overview.go): its share, which is
+// the overview of this host and its VMs alone, and the details of one VM for the web page. A host
+// "has a part" in a VM if the VM lists it, or if it has or is getting a copy.
 
 // makeShare returns the overview of this host alone.
 func (s *Server) makeShare() api.Overview {

@@ -17,6 +17,10 @@ import (
 // This file answers colod restart and colod reboot. The request is stored as a wish (package
 // restart), so that another host completes the restart if this one fails. The driver shuts the VM
 // down, and calls StartWished when the start is due. The request's handler only waits for that.
+//
+// A wish is a stored request to restart a VM. Its phase is Ending while the VM shuts down, Late if
+// the VM has not done so in time, and None without a wish. In an ownership record, Ended says that
+// the VM is shut down.
 
 // startWait is how long a request waits for the start of a VM that is off.
 const startWait = time.Minute

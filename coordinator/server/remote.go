@@ -15,6 +15,10 @@ import (
 	"colod/coordinator/server/web"
 )
 
+// This file keeps the API over TLS listening at the address of the key api.listen, which can change
+// while colod runs. Package web has the server itself, and checks the callers' tokens and
+// certificates.
+
 // remoteEvery is the time between two attempts to serve the API over TLS.
 const remoteEvery = 2 * time.Second
 

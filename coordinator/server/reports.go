@@ -15,6 +15,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file has the routes of colod report and colod record. A divergence is a difference between
+// the output of a VM's two copies, and a report describes one divergence.
+
 // reports streams a VM's divergence reports, one JSON object per line, oldest first.
 func (s *Server) reports(w http.ResponseWriter, r *http.Request, d *driver.Driver) {
 	f, err := reportFilter(r)

@@ -16,6 +16,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file has the handlers that restore a VM from a backup, and the one that gives a backup the
+// VM's "description", which is its configuration. backup.go registers them.
+
 // backupMachine answers with what a backup contains besides the disks: the VM's description and its
 // UEFI variables.
 func (s *Server) backupMachine(w http.ResponseWriter, r *http.Request, _ *driver.Driver) {

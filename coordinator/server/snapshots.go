@@ -13,6 +13,10 @@ import (
 	"colod/internal/util/sparse"
 )
 
+// This file has the routes of colod snapshot. atPrimary passes a request on to the primary's host
+// (primary.go). inTurn makes it wait for other operations on the VM (turn.go). streamProgress
+// answers with lines of progress, and then the result (progress.go).
+
 // snapshotRoutes registers the routes for the snapshots of a VM's disks.
 func (s *Server) snapshotRoutes(register func(pattern string, h func(http.ResponseWriter, *http.Request))) {
 	const path = "/v1/pairs/{name}/snapshots"

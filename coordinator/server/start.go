@@ -10,6 +10,9 @@ import (
 	"colod/coordinator/pair"
 )
 
+// Pending settings are changes, as from colod set, that wait for the VM's next start. Applying them
+// may replace the VM's driver, so the code here asks the roster for the driver again.
+
 // startVM starts a VM with its pending settings. If that start fails, it tries the last settings
 // that worked.
 func (s *Server) startVM(ctx context.Context, d *driver.Driver, a pair.Ask, req *api.OpRequest, who api.AuditWho) error {

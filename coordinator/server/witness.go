@@ -15,7 +15,9 @@ import (
 )
 
 // This file answers colod witness accept, which makes all hosts change to a new witness. Package
-// witness has the procedure, and this file carries its requests between the hosts.
+// witnessmove has the procedure, and this file carries its requests between the hosts. A "move"
+// asks one host to use the new witness. A host's "report" has its witness and the ownership records
+// that it knows.
 
 // maxWitnessReport is the most bytes that are read of another host's report.
 const maxWitnessReport = 16 << 20

@@ -2,6 +2,10 @@ package site
 
 import "colod/coordinator/config"
 
+// The description is the data that all hosts of the site share (description.go). It has each host's
+// "entry" of each VM, which is the VM's configuration on that host. Settings, as from colod set,
+// override the entries. A spare is a host that may run the secondary of a VM that does not list it.
+
 // ListEntries returns every host's entry of every VM, with the settings of the VM's next start. A
 // host needs the entries of other hosts to know which files are in use: hosts may share storage,
 // and a spare keeps the images of a VM that it does not serve at present.

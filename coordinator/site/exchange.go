@@ -4,6 +4,11 @@ import "colod/coordinator/api"
 
 // This file has the request and the answer with which two hosts exchange their descriptions.
 // Package roster sends them.
+//
+// The description is the data that all hosts of the site share (description.go). A "draft" is a
+// description with a change that the witness has not confirmed. An entry is a VM's configuration. A
+// member is a host that is to serve every VM, and it "joins" a VM by writing its own entry of that
+// VM (hosts.go).
 
 // Exchange is the request that a host sends to another host over their own link. It always has the
 // sender's description. The other fields ask the receiver to do something more.
@@ -28,8 +33,8 @@ type Exchange struct {
 	Apply bool `json:"apply,omitempty"`
 	// Records asks the receiver to record its file in the description first: see Host.Record.
 	Records bool `json:"records,omitempty"`
-	// Joins asks a member to join the VMs that it lacks first, and to name those that it cannot
-	// carry.
+	// Joins asks a member to first join the VMs that it lacks, and to name those that it cannot
+	// run.
 	Joins bool `json:"joins,omitempty"`
 	// ListsHeld asks for Exchanged.Held.
 	ListsHeld bool `json:"lists_held,omitempty"`

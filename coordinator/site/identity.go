@@ -12,6 +12,10 @@ import (
 
 // This file stores each VM's identity, which tells the VM from other VMs that have had its name.
 // See "The identity of a VM" in docs/dev/site.md.
+//
+// The identities are part of the description, the data that all hosts of the site share. It maps
+// paths of the form KIND/OWNER/NAME to values, and a Change is a set of writes to it
+// (description.go).
 
 // marked is the kind vm/VM/MARK, where a mark is a random name. A VM's identity is a set of marks,
 // and not a single entry. Hosts that have not met, or whose witness was restored, may each make a

@@ -11,7 +11,8 @@ import (
 )
 
 // This file lets a VM's settings change while its driver runs. A LiveEntry holds the VM's present
-// entry, and the driver's parts find it in their contexts.
+// entry, which is its configuration with the site's settings, and the driver's parts find it in
+// their contexts.
 
 // LiveEntry is the present entry of a VM. It is safe for use by many goroutines, and empty until
 // Store.

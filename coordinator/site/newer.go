@@ -7,6 +7,10 @@ import (
 	"colod/coordinator/config/policy"
 )
 
+// A "newer" key of the configuration is one that an older release of colod would refuse. This file
+// stores such keys where that release does not look. The description is the data that all hosts of
+// the site share, under paths of the form KIND/OWNER/NAME (description.go).
+
 // STORED FORMAT: the description has the keys of policy.IsNewer in kinds of their own, both as
 // settings and as parts of a VM's entry. Stored descriptions have them there, and the other hosts
 // look for them there, so a key stays in these kinds for good.

@@ -8,6 +8,10 @@ import (
 
 // This file records in the description that a host was removed, and lets a new machine take its
 // name. roster/remove_host.go decides whether a host may be removed.
+//
+// The description is the data that all hosts of the site share (description.go). Its values have
+// kinds, such as filed for a host's configuration of a VM (its "entry"), and removed for a VM that
+// a host is no longer to run. A member is a host that is to serve every VM (hosts.go).
 
 // isRemovedHost is the value of host/HOST/ after colod host remove. No VM lists that host then,
 // whatever the entries say, and the host serves no VM.

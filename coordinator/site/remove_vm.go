@@ -10,6 +10,11 @@ import (
 // This file records in the description that a VM was removed. Each host has its own Removal, so a
 // host that was off carries it out later. roster/delete.go deletes the images. For the removal of a
 // host, see remove_host.go.
+//
+// The description is the data that all hosts of the site share (description.go). It has each host's
+// "entry" of a VM, which is the VM's configuration there. A spare is a host that runs a secondary
+// of a VM that does not list it. A leftover is a removed VM's entry that is still in a host's
+// colod.yaml, while a new VM has its name (given.go).
 
 // Removal is what a host has to do for a VM that was removed.
 type Removal struct {

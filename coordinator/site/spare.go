@@ -8,6 +8,11 @@ import (
 	"colod/internal/hardware"
 )
 
+// A spare is a host that may run the secondary of a VM that does not list it. It gets the VM's
+// entry (its configuration) from another host, whose bridges may have other names. This file puts
+// the VM's network cards on the spare's own taps and bridges. The key spare.bridge names a host's
+// bridge for such VMs.
+
 // SpareCards says how a spare connects the network cards of a VM that another host has described.
 type SpareCards struct {
 	Tap         string // the tap of the first card; the other cards add a letter to it

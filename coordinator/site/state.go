@@ -29,6 +29,9 @@ import (
 // witness keeps an envelope, which is sealed with AES-GCM, so that the witness can neither read nor
 // forge a setting. The file also reads and writes the files whose content is a setting, such as a
 // password file.
+//
+// The description is the data that all hosts of the site share (description.go). A setting is a
+// value in it that overrides the hosts' colod.yaml.
 
 // MaxSize bounds a description as JSON.
 const MaxSize = 32 << 20

@@ -6,9 +6,12 @@ import (
 )
 
 // This file has the texts by which the site's settings and a file of tokens store access to the API.
+//
+// A token is a secret with which a client of the API over TLS gets a role: metrics, read or
+// operate. Its "end" is when it expires. Package web checks the tokens.
 
 // MetricsMark is the first word of a line with the role metrics in a file of tokens. Stored files
-// have it, and a host of e72ed8ef refuses such a line without it.
+// have it, and an older colod (commit e72ed8ef) refuses such a line without it.
 const MetricsMark = "#+"
 
 // FormatTokenLine returns a token's line in a file of tokens. value is its role, its hash, and
@@ -21,7 +24,7 @@ func FormatTokenLine(name, value string) string {
 }
 
 // A client's certificate is revoked by an entry among the tokens. Its name begins with
-// CertificateMark, and its value is Revoked. A host of e72ed8ef stores such an entry and ignores it.
+// CertificateMark, and its value is Revoked. That older colod stores such an entry and ignores it.
 const (
 	CertificateMark = "certificate:"
 	Revoked         = "revoked"

@@ -7,6 +7,10 @@ import (
 
 // This file changes the description when a VM has not started with new settings, and goes back to
 // its last working ones. roster/undo.go decides when that happens.
+//
+// The description is the data that all hosts of the site share (description.go). A setting is a
+// value in it that overrides the hosts' colod.yaml. It is "active" if it applies now, and "pending"
+// if it waits for the VM's next start. rules.go explains the flags local and perHost.
 
 // UndoAuthor is the author of the settings with which a VM has gone back to its last working
 // machine.

@@ -20,6 +20,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// A drained host takes no copy of a VM. The daemon stores that state, with the VMs that are to
+// return (hostapi.DrainState). A spare is a host that may run the secondary of a VM that does not
+// list it. turn.go has the waits for other operations.
+
 const pollEvery = 250 * time.Millisecond
 
 // Patience is how long a refused step is retried. After a move or a start of colod, a host needs a

@@ -16,6 +16,11 @@ import (
 
 // This file removes a host from the site (colod host remove). It first moves the copies of the
 // host's VMs to other hosts.
+//
+// A spare is a host that may run the secondary of a VM that does not list it. A kept image is a
+// disk image that a host has set aside, because it may hold data that the VM lacks now. The daemon
+// reports each VM that depends on the host as an "open change". Its kind is ConfigPending if a
+// drain ends the dependence, and ConfigConflict if a person has to act.
 
 // SnapshotPatience is how long a removal waits until a VM's snapshots are copied. Tests change it.
 var SnapshotPatience = 30 * time.Minute

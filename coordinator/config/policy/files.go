@@ -16,6 +16,11 @@ import (
 // This file checks the paths in a VM's settings. A path must not lead to the host's private files,
 // or to a file of another VM if either VM writes it. It must be in a directory for images, or look
 // like the kind of file that its key names.
+//
+// The checks apply to values that come from another host, a backup or an import. A check (guard.go)
+// is one run over such values: c.given has them, and c.own has the values that this host's
+// administrator has chosen. The administrator can override a Refusal in colod.yaml, unless it is
+// Final.
 
 var (
 	// imageDirs are for the files of VMs, whatever their names.

@@ -9,6 +9,11 @@ import (
 
 // This file has the one table that describes each key of the configuration: who may set the key,
 // which values are accepted, and what a change does to a running VM.
+//
+// A Way (guard.go) is how a value comes to a host. Description is a VM's whole configuration from a
+// backup, an import or another host. Setting is a value that all hosts of the site share, as from
+// colod set. Operator is a setting that a client of the API over TLS asks for. effects.go has the
+// effects.
 
 // rule is the row of one key.
 type rule struct {

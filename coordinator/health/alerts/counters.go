@@ -2,6 +2,9 @@ package alerts
 
 import "time"
 
+// Some alerts depend on how much a counter has grown lately. A host also evaluates the alerts
+// itself, without Prometheus, so this file keeps the counters' earlier values.
+
 // pointsPerSpan is how finely the past of a counter is kept.
 const pointsPerSpan = 20
 

@@ -16,6 +16,11 @@ import (
 )
 
 // This file has the longer Find functions of the rows in table.go, and their helpers.
+//
+// A Find function evaluates one alert on this host, from a view of the host's metrics. It returns a
+// match for each subject, such as a VM, for which the alert holds. A "quiet" match causes no
+// message, because another message reports the same fault. A supervised part is something that the
+// daemon checks regularly, such as the witness or a QEMU.
 
 // Supervised parts that have rows of their own, and the state of a failed one, as the API names
 // them.

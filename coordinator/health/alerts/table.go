@@ -9,6 +9,10 @@ import (
 
 // This file is the table of all alerts. The rules for Prometheus and the daemon's own findings both
 // come from it.
+//
+// alerts.go explains the fields of a row. Expr is the rule for Prometheus, and Find is the same
+// test in Go, whose results are the findings. A row with SentAs has no Find, because the message
+// that SentAs names covers the fault.
 
 // perHost are the labels in which the hosts of one VM may differ. Rules aggregate without these
 // labels, and never by a list of labels, because any other label may be an operator's, such as

@@ -8,6 +8,9 @@ import (
 	"colod/coordinator/api"
 )
 
+// The administrator's own commands, such as the fencing command that switches a lost host off, may
+// have a password among their arguments. This file keeps it out of what colod logs and shows.
+
 // shortest is the least length of a word that Hide treats as a secret. Shorter words, such as
 // "off", also occur inside harmless words.
 const shortest = 4

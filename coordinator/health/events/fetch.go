@@ -11,12 +11,15 @@ import (
 	"colod/coordinator/health/timeline"
 )
 
+// The timeline is the list that colod events shows, and each host has a copy of it. A host that has
+// missed entries fetches another host's whole copy here, and shared.go merges the two.
+
 const (
 	fetchLimit = 30 * time.Second
 	maxAnswer  = 8 * maxEntries * maxText // JSON may need six bytes for one
 )
 
-// fetchEntries gets all entries of another host from its API for hosts.
+// fetchEntries gets another host's copy of the timeline from the API that hosts offer each other.
 func fetchEntries(ctx context.Context, host http.RoundTripper) (list timeline.List, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()

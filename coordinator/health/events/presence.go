@@ -8,7 +8,8 @@ import (
 	"colod/internal/util/coarse"
 )
 
-// This file writes into the timeline when a host or the witness is lost, and when it returns.
+// This file writes into the timeline, the list that colod events shows, when a host or the witness
+// is lost, and when it returns.
 
 // aliveEvery is how often the daemon renews the time of its alive file. A host that dies writes no
 // last entry, and the other host may die with it. So the file's time shows when the daemon was last

@@ -14,9 +14,9 @@ import (
 	"colod/coordinator/peer"
 )
 
-// Shared keeps the timeline, the site's list of notable events, equal on all hosts. A new
-// entry is sent to the connected hosts at once. A host that has missed entries finds a different
-// digest in another host's facts, and fetches that host's list.
+// Shared keeps the timeline, the site's list of notable events, equal on all hosts. A new entry is
+// sent to the connected hosts at once. A host that has missed entries finds a different digest in
+// the message that another host sends regularly (its "facts"), and fetches that host's list.
 type Shared struct {
 	*Book
 	peers     *peer.Set

@@ -7,6 +7,10 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file works out what protection costs a VM: the time for which checkpoints pause it or hold
+// its output, and the bytes between the hosts. An interval is the time between two samples of the
+// metrics, about a second (series.go).
+
 // costPoints is how many intervals a cost is the average of.
 const costPoints = 60
 

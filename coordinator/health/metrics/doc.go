@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file generates the reference of the metrics from the table in families.go. snapshot.go has
+// the package's comment.
+
 // Markdown is the documentation of all metrics; docs/reference/metrics.md is made of it.
 func Markdown() string {
 	var b strings.Builder

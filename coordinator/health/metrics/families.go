@@ -5,6 +5,10 @@ import (
 	"colod/coordinator/health/tally"
 )
 
+// This file is the table of all metrics. Each row ends with a function that reads the values from a
+// Snapshot of the host, and writes them to a sink (collector.go). The helpers vms, peers, paths,
+// cards and tolerances call such a function once for each of those things.
+
 // Type of a metric, in Prometheus' words.
 type Type string
 

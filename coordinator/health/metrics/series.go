@@ -9,6 +9,9 @@ import (
 	"colod/internal/util/loghist"
 )
 
+// This file keeps the recent history of each VM's figures, for charts. A Snapshot (snapshot.go) is
+// the counters of a host and its VMs at one moment.
+
 // Kept is how many points of a VM are kept. At one per second, that is 15 minutes.
 const Kept = 900
 

@@ -15,6 +15,9 @@ import (
 	"colod/coordinator/config"
 )
 
+// This file logs in at the mail server. hide (secrets.go) takes the password and the token out of
+// each error, because errors reach the log and the status.
+
 // authenticate logs in with the password, or with an OAuth token for which the password is the
 // client secret.
 func authenticate(ctx context.Context, s *smtp.Client, c *config.Notify, host string) error {

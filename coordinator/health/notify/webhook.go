@@ -15,6 +15,10 @@ import (
 	"colod/coordinator/config"
 )
 
+// This file posts one message to the address in notify.webhook.url. services.go formats the message
+// for the service behind that address. That address and the headers may hold tokens, which
+// secrets.go takes out of errors.
+
 // newHTTPClient returns a client that also trusts notify.ca. It follows no redirect, because a POST
 // would become a GET, and a secret would go to another address.
 func newHTTPClient(ca string) (*http.Client, error) {

@@ -6,7 +6,9 @@ import (
 	"time"
 )
 
-// This file combines the timeline's entries of several hosts into the entries that people read.
+// This file combines the timeline's entries of several hosts into the entries that people read in
+// colod events. An entry's sentence is its What, followed by its Rest. About names the host or the
+// witness that has gone or returned, or the host that had the VM (entry.go).
 
 // sameChange is the time within which the hosts notice one change of a host or of the witness.
 const sameChange = 30 * time.Second

@@ -2,6 +2,10 @@ package timeline
 
 import "context"
 
+// The timeline is the list that colod events shows. A Fact (sentence.go) is one thing that has
+// happened, before it is worded. The "raw events" are the daemon's more technical list of a VM's
+// changes.
+
 // Teller takes a fact for the timeline, and the fact's text for the raw events and the log. A
 // context carries the Teller, so that code which works on a VM can report facts without knowing the
 // timeline.

@@ -6,6 +6,12 @@ import (
 	"time"
 )
 
+// This file finds takeovers and outages among the timeline's entries. sentence.go has the kinds.
+// Moved means that a VM kept running on another host, and Recovered that it booted there. Missing
+// means that its only host does not answer, and Blocked that its output waits for the witness. The
+// level Warning marks what a fault has caused. Complete (complete.go) combines the entries of all
+// hosts.
+
 // IsTakeover reports whether the VM went to another host because of a fault.
 func (e *Entry) IsTakeover() bool {
 	return (e.Kind == Moved || e.Kind == Recovered) && e.Level == Warning

@@ -9,6 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A bulk stream carries a backup, or the copy of a VM to a new secondary. The Pacer (pacer.go)
+// keeps its send buffer, the "window", small, so that checkpoints do not wait behind its data. This
+// file has the system calls for that.
+
 // socket is the sending side of a bulk stream's TCP connection. If the kernel refuses an option,
 // the connection stays an ordinary stream.
 type socket struct {

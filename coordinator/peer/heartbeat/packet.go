@@ -10,6 +10,9 @@ import (
 	"hash"
 )
 
+// This file is the wire format of the UDP heartbeats, and their authentication. A peer is another
+// host, and a path is one network route to it. A pong is the answer to a ping.
+
 // A packet, numbers big endian:
 //
 //	 0  4  "CLHB"

@@ -65,7 +65,9 @@ type wireKeys struct {
 	Send, Recv [keySize]byte
 }
 
-// The operations.
+// The operations. opStart gives a new process its settings. opAdd and opRemove add and remove a
+// peer (another host). opExpect accepts the peer's packets with new keys, and opUse signs with
+// those keys. opLook returns the peer's state.
 const (
 	opStart  = "start"
 	opAdd    = "add"

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file gives the heartbeats real-time priority. Otherwise busy VMs could delay them, and the
+// other hosts would take this host for dead.
+
 // rtPriority is low among the real-time ones: above everything ordinary, below
 // the kernel's own threads (50), such as those of interrupts.
 const rtPriority = 10

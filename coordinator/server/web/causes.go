@@ -7,6 +7,9 @@ import (
 	"colod/compare/report"
 )
 
+// The web page shows why the output of a VM's two copies has differed. This file completes the
+// page's script assets/causes.js before page.go serves it.
+
 const causesPath = "/causes.js"
 
 // fillCauses puts the names that reports give to the causes of divergences into the page's script,

@@ -47,7 +47,7 @@ const noPageHere = "Close this tunnel: through it, every account of your compute
 
 // Local guards the unix socket: its file mode has decided who may call. It cannot tell a command
 // from an ssh tunnel, which would pass that right on to everybody at its other end. So it serves no
-// page to a port, and [Tunnel] does. If a tunnel is open anyway, no other site's page may use it
+// page to a port, and [Tunnel] does. If a tunnel is open anyway, no other website's page may use it
 // through a browser: requests of foreign origin and for foreign hosts are refused.
 func Local(h http.Handler) http.Handler {
 	cross := http.NewCrossOriginProtection()
@@ -81,7 +81,7 @@ func Tunnel(tokens *Tokens, h http.Handler) http.Handler {
 	return g.Guard(h)
 }
 
-// sameSite refuses requests with which another site's page would make a browser operate colod.
+// sameSite refuses requests with which another website's page would make a browser operate colod.
 // net/http lets every GET pass, but one that upgrades its connection can carry anything, and
 // browsers let any page open a WebSocket.
 func sameSite(cross *http.CrossOriginProtection, r *http.Request) error {

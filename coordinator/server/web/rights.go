@@ -5,6 +5,10 @@ import (
 	"sync"
 )
 
+// This file says who may use which route of the API over TLS. The role Read may look at everything
+// but what a VM has sent or shown, and Operate may do everything (identity.go). guard.go applies
+// the table, and mask.go has the masks.
+
 // right is what a route needs.
 type right struct {
 	role Role

@@ -20,6 +20,10 @@ import (
 	"golang.org/x/net/netutil"
 )
 
+// This file is the HTTPS server of the API and the web page. A caller gets a role, which says what
+// it may do, from a token (tokens.go) or a client certificate. The guard (guard.go) checks that
+// role for each request.
+
 // Options of a server over TLS.
 type Options struct {
 	Listen    string // address and port

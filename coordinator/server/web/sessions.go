@@ -16,9 +16,10 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// The sessions are stored, so that an open page works again when its host is back from a loss of
-// power. The file has only hashes, with which nobody can sign in. Each line after the header has
-// the hash of a cookie, the hash of its token, and the session's end.
+// A session is a browser that has signed in with a token, and has a cookie for that (guard.go). The
+// sessions are stored, so that an open page works again when its host is back from a loss of power.
+// The file has only hashes, with which nobody can sign in. Each line after the header has the hash
+// of a cookie, the hash of its token, and the session's end.
 
 const sessionsHeader = "colod-sessions-1\n"
 

@@ -2,6 +2,9 @@ package placement
 
 import "slices"
 
+// This file chooses the CPU model of a new VM. The VM can move only between hosts that all offer
+// its model. Each host publishes the models that it can offer in Facts.Guests.
+
 // CPUs are the models that a VM gets if nobody chose one, the best first. The first has the
 // features of x86-64-v3. They are listed one by one, because each named model with them has further
 // features that some hosts lack. Westmere and Nehalem have x86-64-v2. No model has an instruction
