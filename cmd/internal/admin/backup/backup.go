@@ -24,6 +24,11 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file takes one backup. The daemon exports a snapshot of the VM's disks over NBD, and
+// qemu-img copies each disk into a qcow2 image. Each image gets a mark that names its disk and VM
+// (mark.go), and a manifest with its checksum and the VM's description (manifest.go). A series is a
+// directory with the regular backups of a VM, and a member is one of these backups (series.go).
+
 // Options of a backup.
 type Options struct {
 	VM       string
@@ -37,8 +42,8 @@ type Options struct {
 	// Keep, if not 0, adds the backup to a series in the directory To, of which so many are kept.
 	Keep int
 	// StateDir is this host's state_dir, which lists the files that VMs need. Keep and Replace
-	// leave them alone. "" is the usual directory. Only a directory that is named is asked which
-	// mounts have held backups.
+	// leave them alone. "" is the usual directory. colod's notes of the mounts that have held
+	// backups are read only if StateDir is set.
 	StateDir string
 	// ConfigErr says why StateDir is not known. No file is then deleted or replaced.
 	ConfigErr error
@@ -77,7 +82,7 @@ type Result struct {
 	unchanged bool // no backup was made, and Files names the one that has the disks
 }
 
-// File is one disk of it.
+// File is the image of one disk of a [Result].
 type File struct {
 	Disk  int    `json:"disk"`
 	Path  string `json:"path"`
@@ -170,7 +175,7 @@ func (o *Options) writeMember(ctx context.Context, c *api.Client, s *api.BackupS
 	return o.write(ctx, c, s)
 }
 
-// look finds what is wrong with the place before anything is asked of the VM.
+// look checks the paths To and Base before anything is asked of the VM.
 func (o *Options) look() error {
 	if o.To == "-" {
 		return errors.New("a backup needs a file: it cannot be written to standard output")
@@ -472,10 +477,10 @@ func check(ctx context.Context, f *os.File, source, path string, base *vmimport.
 	return nil
 }
 
-// tellEvery is the time between two words to colod about the progress.
+// tellEvery is the time between two reports of the progress to the daemon.
 const tellEvery = time.Second
 
-// teller passes the progress of one step on to whoever looks.
+// teller returns a function that reports the progress of one phase to o.Progress and to the daemon.
 func (o *Options) teller(ctx context.Context, c *api.Client, s *api.BackupSnapshot, d api.BackupDisk, path, phase string) func(float64) {
 	var told time.Time
 	return func(share float64) {

@@ -15,6 +15,11 @@ import (
 	"colod/coordinator/host/vmfiles"
 )
 
+// This file checks the files around a new backup: its base, which is the earlier backup to which an
+// incremental backup adds only the differences, and any file that the new backup would replace. An
+// image's mark names its disk and VM (mark.go). Its manifest also has the VM's identity
+// (manifest.go).
+
 // bases are the earlier backups that this one is based on, one for each disk; nil for a whole
 // backup. It fails if a file that is to be replaced is still needed.
 func (o *Options) bases(ctx context.Context, s *api.BackupSnapshot, paths []string) ([]*vmimport.Image, error) {

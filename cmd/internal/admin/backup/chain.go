@@ -14,6 +14,11 @@ import (
 	"time"
 )
 
+// This file reads the headers of a backup's qcow2 images, and follows their chain. An increment has
+// only what differs from an earlier backup, its base, and names that base as its backing file. A
+// header has two extensions of colod: the mark names the disk and the VM (mark.go), and the
+// manifest has the IDs of the backup and of its base (manifest.go).
+
 // layer is one file of a chain of backups, as its header describes it.
 type layer struct {
 	path     string

@@ -13,10 +13,11 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 )
 
-// An increment names its base by a path, and qemu-img reads whatever is there. So no backup may get
-// a name that an increment uses. Increments near the base are found by their headers. Those further
-// away are listed in a hidden file beside the base, one JSON string a line. The base itself is
-// never written to.
+// An increment is a backup with only what differs from an earlier one, its base (chain.go). It
+// names its base by a path, and qemu-img reads whatever is there. So no backup may get a name that
+// an increment uses. Increments near the base are found by their headers. Those further away are
+// listed in a hidden file beside the base, one JSON string a line. The base itself is never written
+// to.
 
 func dependentsList(base string) string {
 	return filepath.Join(filepath.Dir(base), "."+filepath.Base(base)+".needed-by")

@@ -11,6 +11,11 @@ import (
 	"time"
 )
 
+// This file finds a VM's backups in a directory, and chooses the newest one for a restore. A member
+// is a complete backup, and a series is a directory with one subdirectory per backup (series.go).
+// Different VMs can have one name, so each backup has an owner, and a relation to the VM that asks
+// (owner.go). Each image describes itself in a manifest (manifest.go).
+
 // A place is all that a directory stands for when a user names it for a list or a restore. That is
 // backup.to, the series of one VM in it, or a directory into which the user has made backups.
 type place struct {

@@ -10,9 +10,10 @@ import (
 	"colod/qmp/nbd"
 )
 
-// An increment is not left to qemu-img rebase, which reads and compares the whole virtual size of
-// both images, holes included. Here only those blocks are read in which the VM's disk or the base
-// has data.
+// This file writes an increment: a qcow2 image with only the blocks in which the VM's disk differs
+// from an earlier backup, the base. That work is not left to qemu-img rebase, which reads and
+// compares the whole virtual size of both images, holes included. Here only those blocks are read
+// in which the VM's disk or the base has data.
 
 // readAhead is how much of the VM's disk is read with one request.
 const readAhead = 32 * blockSize

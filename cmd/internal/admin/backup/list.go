@@ -11,6 +11,10 @@ import (
 	"colod/coordinator/health/timeline"
 )
 
+// This file lists the backups of a VM from two sources: the site's events, and the files that this
+// host can read. A place is a directory with backups (find.go), and a series is a directory with
+// the regular backups of one VM (series.go).
+
 // List returns the backups of a VM, the oldest first: those that its events name, and those among
 // which a restore chooses in each of roots, and in the series of the last regular backup.
 func List(vm *api.PairStatus, events []timeline.Entry, roots []string) ([]api.BackupOutcome, error) {

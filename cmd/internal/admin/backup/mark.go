@@ -9,8 +9,9 @@ import (
 	"colod/coordinator/api"
 )
 
-// A backup says in its header whose disk it is, in an extension as QEMU's docs/interop/qcow2.txt
-// describes them. QEMU keeps those that it does not know, and takes no notice of them.
+// This file reads and writes the extensions of a qcow2 header (QEMU's docs/interop/qcow2.txt). One
+// of them is a backup's mark: a text such as "disk 0 of web1", which says whose disk the image is.
+// QEMU keeps the extensions that it does not know, and ignores them.
 const (
 	markKind   = 0x636f6c6f // "colo"
 	headerSize = 64 << 10   // the first cluster of an image that qemu-img makes
@@ -49,7 +50,7 @@ func findExtension(head []byte, want uint32) (data []byte, end int, err error) {
 	return nil, 0, errHeader
 }
 
-// setMark writes it into the header of an image that has none.
+// setMark writes the mark into the header of an image that has none.
 func setMark(f *os.File, mark string) error { return addExtension(f, markKind, []byte(mark)) }
 
 func addExtension(f *os.File, kind uint32, data []byte) error {

@@ -18,9 +18,11 @@ import (
 	"colod/internal/exitcode"
 )
 
-// Every host runs the nightly backup several times a night. A run takes the VMs whose primary is
-// on its host and that have no backup of this day yet. So a later run makes up for a host that has
-// died and for a VM that has moved, and the hosts need no lock.
+// Every host runs the nightly backup several times a night. A run takes the VMs whose primary is on
+// its host and that have no backup of this day yet. So a later run makes up for a host that has
+// died and for a VM that has moved, and the hosts need no lock. This file also makes the backups
+// that a user requests into the same directory, backup.to. A series is a directory with the backups
+// of one VM, of which the oldest are deleted (series.go).
 
 // TakeNightly backs up this host's VMs as the section backup of the configuration says.
 func (r *Runner) TakeNightly(ctx context.Context, file string) ([]Outcome, error) {

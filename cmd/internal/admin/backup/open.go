@@ -21,7 +21,12 @@ import (
 	"colod/internal/util/sparse"
 )
 
-// Backup is one that is to be checked or restored.
+// This file opens a stored backup, checks it, and sends its content for a restore. Each disk is a
+// chain of layers: a qcow2 image and the earlier backups on which it is based (chain.go). An
+// image's manifest has its checksum and the VM's description (manifest.go). An image without a
+// manifest is known only by its file name, or by the mark in its header (mark.go).
+
+// Backup is a backup that is to be checked or restored.
 type Backup struct {
 	VM    string    `json:"pair,omitempty"` // of which it was made; the oldest backups do not say
 	Time  time.Time `json:"time"`           // without a manifest: when the file was written

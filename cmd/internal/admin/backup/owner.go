@@ -58,10 +58,11 @@ const (
 	uncertain                 // it may be the VM's: it can be restored, and is never deleted
 	twin                      // it is of a VM with this ID that may still run at another site
 	ancestor                  // it is of the original, from before the VM was restored from that
-	own
+	own                       // it is of this VM at this site
 )
 
-// relate tells whose backup one with the same name is. of is its owner, and made its time.
+// relate returns what a backup of a VM with the same name is to vm. of is the backup's owner, and
+// made is the backup's time.
 func (vm Owner) relate(of Owner, made time.Time) relation {
 	switch id := vm.Identity; {
 	case id.IsSameInstance(of.Identity):

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+// This file limits how fast a backup reads the VM's disks, and counts the bytes that it has read.
+
 // pace keeps all that is read below a rate, in bytes per second; 0 is without limit.
 type pace struct {
 	rate int64

@@ -18,7 +18,11 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// How long, and how often, a regular backup is tried again after a refusal that passes by itself.
+// This file runs the backups of one VM or of all, retries them, and reports their outcomes to the
+// daemon. A regular backup is one with Options.Keep, such as the nightly one. It joins a series, a
+// directory in which only the VM's newest backups are kept (series.go).
+
+// How long, and how often, a regular backup is tried again after a temporary refusal.
 const (
 	backupPatience = 4 * time.Hour
 	backupRetry    = 30 * time.Second

@@ -14,9 +14,14 @@ import (
 	"colod/coordinator/host/vmfiles"
 )
 
-// isRotating reports whether the VM's retention counts the backup, and may delete it. Only the
-// VM's mark proves that. Another site can have equal settings, and the original of a restored VM
-// may still need its backups, however long it has made none.
+// This file deletes the oldest backups of a series, which is a directory with the regular backups
+// of a VM. A member is one of these backups (series.go). An increment is a backup that needs an
+// earlier one as its base (dependents.go).
+
+// isRotating reports whether the VM's retention counts the backup, and may delete it. Only a mark
+// of the VM's identity proves that: a random name that this site has given the VM (package vmid).
+// Another site can have equal settings, and the original of a restored VM may still need its
+// backups, however long it has made none.
 func (m member) isRotating(vm Owner) bool { return vm.Identity.IsSameInstance(m.owner.Identity) }
 
 // listRotating returns the backups that retention counts and may delete, the oldest first.

@@ -17,8 +17,8 @@ import (
 )
 
 // A series is a directory with one directory for each regular backup of a VM, named by its time.
-// VMs of one name share it, so each backup is asked whose it is. Only what colod has made there of
-// the same VM is ever deleted.
+// VMs of one name share it, so the manifest in each image (manifest.go) says whose backup it is.
+// Only what colod has made there of the same VM is ever deleted.
 
 const seriesTime = "2006-01-02-150405"
 
@@ -139,8 +139,9 @@ func noteMount(dir, stateDir string) {
 	_ = backupdir.NoteMount(realpath.Resolve(makeAbsolute(dir)), stateDir)
 }
 
-// writerPrefix and a mark of the VM name an empty file in the directory of an incomplete backup,
-// whose images do not say yet whose they are.
+// writerPrefix begins the name of an empty file in the directory of an incomplete backup, whose
+// images do not say yet whose they are. The rest of the name is a mark of the VM: a random name
+// that this site has given it (package vmid).
 const writerPrefix = ".written-by-"
 
 // addMember makes the directory of a new backup. Another site may begin one in the same second.
@@ -169,8 +170,9 @@ func closeMember(dir string) {
 	os.Remove(dir)
 }
 
-// sweepSeries removes what killed backups of this VM have left. No other one of this VM may run.
-// That of a namesake may, and writes nothing for as long as it compares its images.
+// sweepSeries removes what killed backups of this VM have left. No other backup of this VM may run
+// meanwhile. A backup of another VM with this name may run, and writes nothing for as long as it
+// compares its images.
 func sweepSeries(series string, vm Owner) {
 	for _, dir := range memberDirs(series) {
 		files, _ := os.ReadDir(dir)

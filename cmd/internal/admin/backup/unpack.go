@@ -9,6 +9,9 @@ import (
 	"colod/cmd/internal/admin/vmimport"
 )
 
+// This file turns a disk of a backup into the image of a new VM. The disk's chain is its image with
+// the earlier backups on which that image is based (chain.go).
+
 // Unpack writes a disk that was checked into f, as a qcow2 image that needs no other file. It reads
 // the image back, and syncs it.
 func (d *Disk) Unpack(ctx context.Context, f *os.File, progress func(done int64)) error {

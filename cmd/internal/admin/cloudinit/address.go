@@ -7,6 +7,8 @@ import (
 	"slices"
 )
 
+// This file parses and checks the flags --address, --gateway and --dns of colod create.
+
 // fixedAddress is an address of the VM with its router, which may be absent.
 type fixedAddress struct {
 	netip.Prefix

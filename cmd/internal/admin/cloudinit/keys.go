@@ -12,6 +12,8 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file reads the public keys of --ssh-key, and refuses private or damaged keys.
+
 // keyFields is how many fields the data of a key have, with the type as the first (RFC 4253, 6.6;
 // RFC 5656, 3.1; RFC 8709, 4; PROTOCOL.u2f of OpenSSH).
 var keyFields = map[string]int{

@@ -12,6 +12,10 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file predicts who can log in to a new VM with ssh, from the cloud-config in its user-data
+// (userdata.go). fields are the values of a YAML mapping by their keys (nodes.go), and computed
+// stands for a value that a template fills in only inside the VM (template.go).
+
 // LoginKind says how much colod knows of the user who can log in with ssh.
 type LoginKind int
 

@@ -12,7 +12,8 @@ import (
 )
 
 // This file reads MIME as Python's package email does for cloud-init. Go's mime/multipart refuses
-// messages that Python takes, such as one without a last boundary, and counts no lines.
+// messages that Python takes, such as one without a last boundary, and counts no lines. A text is a
+// part of the user-data that knows its line numbers (yaml.go).
 
 var (
 	headerLine = lazyre.New(`^(From |[!-9;-~]*:|[\t ])`)

@@ -13,6 +13,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// This file checks the user's file of --network-config, and finds the fixed addresses in it.
+// Systems call the VM's card by one of three names: kernelName, slotName or pathName (network.go).
+// A shape describes the values that a setting accepts (networkschema.go).
+
 // networkFile is what colod knows of a network-config file.
 type networkFile struct {
 	text

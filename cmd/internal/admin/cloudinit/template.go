@@ -6,6 +6,9 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file checks user-data that is a Jinja template, which cloud-init fills in inside the VM. A
+// text is a part of the user-data that knows its line numbers (yaml.go).
+
 // computed stands in a template for a value that only the VM knows.
 const computed = "computed-by-the-template"
 

@@ -17,6 +17,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file reads the user's user-data as cloud-init will. User-data consists of parts, such as a
+// cloud-config or a script. Several parts come in an archive, or in a MIME message (mime.go). A
+// text is a part that knows its line numbers (yaml.go).
+
 const (
 	// maxUnpacked bounds the bytes of all compressed and archived parts together.
 	maxUnpacked = 4 << 20

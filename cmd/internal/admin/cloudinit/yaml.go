@@ -17,6 +17,8 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file parses YAML as cloud-init will, and names the line of each mistake in the user's file.
+
 // text is a file, or a part of one, that knows its place for messages.
 type text struct {
 	body   string

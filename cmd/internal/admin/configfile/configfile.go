@@ -108,8 +108,8 @@ func AddVM(ctx context.Context, file, entry, replace string, check bool) (*Chang
 	return change, nil
 }
 
-// checkGiven refuses the devices of VMs that the host has from other hosts. The file's own were
-// compared.
+// checkGiven refuses a new VM with the tap or the MAC address of a VM that this host has from the
+// site's settings. The VMs in the file itself were already compared with the new one.
 func checkGiven(file *config.Config, p *config.Pair) error {
 	running, err := site.LayOver(file)
 	if err != nil {
@@ -128,8 +128,8 @@ func checkGiven(file *config.Config, p *config.Pair) error {
 	return nil
 }
 
-// blameEntry rewords the problems of an entry behind those of others. Their lines are those of a
-// text that no file has.
+// blameEntry rewords the problems of the new entry, which follows the entries of the VMs in others.
+// It drops their line numbers, because these refer to a text that is in no file.
 func blameEntry(err error, others []config.Pair) error {
 	var problems config.Problems
 	if !errors.As(err, &problems) {
@@ -159,7 +159,8 @@ func liftRemoval(ctx context.Context, file *config.Config, name string) error {
 	return nil
 }
 
-// SaveSettings writes the site's settings into a configuration file, and returns whose they were.
+// SaveSettings writes the site's settings into a configuration file, and returns the names of what
+// it has saved.
 func SaveSettings(file string) (change *Change, saved []string, err error) {
 	unlock, err := atomicfile.Lock(file)
 	if err != nil {

@@ -15,6 +15,9 @@ import (
 	"colod/coordinator/site"
 )
 
+// This file checks a configuration file against this host: its bridges, its CD images, and what
+// package preflight finds out about each VM.
+
 // newHostChecks returns the checks of this host that package config reports with their lines.
 func newHostChecks() *config.Host {
 	return &config.Host{Bridge: preflight.CheckCard, CDROM: preflight.CheckCD, Guest: func(*config.VM) (key, what, cure string) { return "", "", "" }}

@@ -8,9 +8,11 @@ import (
 	"colod/internal/certs"
 )
 
-// Authority says that the API refuses its clients' certificates, and the cure; both are "" if it
-// accepts them. etcd takes every certificate of its authority, so a certificate with the role read
-// could decide which host is the primary.
+// This file has the doctor's checks of the certificate authorities.
+
+// Authority reports that the API refuses client certificates because their authority is also
+// etcd's, and how to fix that. Both results are "" otherwise. etcd takes every certificate of its
+// authority, so a certificate with the role read could decide which host is the primary.
 func Authority(c *config.Config) (what, cure string) {
 	e := c.Arbiter.Etcd
 	if e == nil || c.API.Listen == "" || !certs.Shared(c.API.ClientCA, e.CA) {

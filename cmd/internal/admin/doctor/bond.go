@@ -5,7 +5,8 @@ import (
 	"colod/internal/sys/hostnet"
 )
 
-// checkBond names a bond that is the only way to the other hosts, and too slow for the heartbeats.
+// checkBond notes a bond of network cards that is the only path to the other hosts, if it may take
+// longer than the heartbeat timeout to switch to another cable.
 func checkBond(add adder, c *config.Config) {
 	self := config.PairNode{Address: c.Listen}
 	if len(c.Pairs) > 0 {

@@ -120,9 +120,10 @@ func Run(ctx context.Context, opt Options) []Finding {
 	return fs
 }
 
+// adder records one finding: the name of its check, its level, how to fix it, and what was found.
 type adder func(check string, level Level, cure, format string, a ...any)
 
-// capabilities that colod needs, with what for (capabilities(7)): those of
+// capabilities lists the capabilities(7) that colod needs, each with its purpose. They are those of
 // deploy/systemd/colod.service, and of docs/install.md.
 var capabilities = []struct {
 	bit  int
@@ -196,8 +197,8 @@ func network(add adder) {
 	add("network", OK, "", "the kernel has all features that colod needs")
 }
 
-// clock: the path of a frame over a checkpoint is decided by times of one
-// host's clock, which must not jump.
+// clock checks that the host's clock is synchronised. Timestamps decide whether a frame is before
+// or after a checkpoint, so the clock must not jump.
 func clock(add adder) {
 	var tx unix.Timex
 	state, err := unix.Adjtimex(&tx)
@@ -212,7 +213,7 @@ func clock(add adder) {
 	}
 }
 
-// cells says how far a VM's QEMU can be kept from everything else on this host.
+// cells reports how well the kernel can isolate a VM's QEMU from everything else on this host.
 func cells(add adder) {
 	const kernel = "use a kernel of Debian 12 or newer; Landlock must be in the list of /sys/kernel/security/lsm (kernel parameter lsm=)"
 	switch {

@@ -2,7 +2,8 @@ package doctor
 
 import "colod/coordinator/api"
 
-// listFallbacks repeats where the running daemon works slower or weaker than the manual says.
+// listFallbacks adds a finding for each fallback that the running daemon reports. A fallback is a
+// slower or weaker method that colod uses in place of the usual one (package fallback).
 func listFallbacks(add adder, st *api.NodeStatus) {
 	const check = "fallback"
 	count := len(st.Fallbacks)

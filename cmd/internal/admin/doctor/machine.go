@@ -11,8 +11,8 @@ import (
 	"colod/qmp"
 )
 
-// machines looks whether QEMU here knows the VMs' machine types and CPU models, and what of the
-// models the processor cannot give.
+// machines checks that this host's QEMU knows the VMs' machine types and CPU models. It also notes
+// the features of a model that this host's processor lacks.
 func machines(ctx context.Context, add adder, c *config.Config) {
 	kvm := kvmprobe.Check() == nil
 	type key struct {

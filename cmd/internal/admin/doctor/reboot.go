@@ -9,6 +9,9 @@ import (
 	"colod/coordinator/api"
 )
 
+// This file has the checks that ask the running daemon, above all whether a reboot of this host
+// would end a VM. colod-handover.service moves the VMs to other hosts when this host shuts down.
+
 const (
 	defaultSocket  = "/run/colod/api.sock"
 	handoverCure   = "systemctl start colod-handover"
@@ -30,7 +33,8 @@ func daemon(ctx context.Context, add adder, socket string) {
 	rebootOf(add, st, strings.Fields(string(units)))
 }
 
-// witnessOf names the parts of the witness that fail.
+// witnessOf reports the faults that the daemon's own checks of the witness have found. The status
+// lists these checks as the supervised parts "arbiter" and "arbiter/...".
 func witnessOf(add adder, st *api.NodeStatus) {
 	for _, p := range st.Supervision {
 		if (p.Part == "arbiter" || strings.HasPrefix(p.Part, "arbiter/")) && p.State == "failed" {
@@ -39,7 +43,7 @@ func witnessOf(add adder, st *api.NodeStatus) {
 	}
 }
 
-// rebootOf judges the host's status, and the states of its two services.
+// rebootOf judges the host's status, and the states of colod.service and colod-handover.service.
 func rebootOf(add adder, st *api.NodeStatus, units []string) {
 	well := true
 	if len(units) == 2 && units[0] == "active" && units[1] != "active" {

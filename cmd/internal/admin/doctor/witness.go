@@ -11,7 +11,7 @@ import (
 // and VMs run without any member.
 func checkWitness(ctx context.Context, add adder, c *config.Config) {
 	e := c.Arbiter.Etcd
-	if e == nil || e.ServerName != "" { // of a name that is no endpoint's only the daemon knows what to make
+	if e == nil || e.ServerName != "" { // setup.Reach cannot verify another name than the endpoint's
 		return
 	}
 	const what = "witness"

@@ -25,7 +25,7 @@ type VM struct {
 	id      string // by which its program knows it for certain
 }
 
-// The programs, as people name them before a colon.
+// The hypervisors, which this package calls programs, as people name them before a colon.
 const (
 	Libvirt = "libvirt"
 	Proxmox = "proxmox"
@@ -46,8 +46,8 @@ func (v *VM) Word() string {
 	return Libvirt + ":" + v.Name
 }
 
-// Find returns the VMs of this host that have the name, or of Proxmox VE the number. A program that
-// is not installed has none.
+// Find returns the VMs of this host that have the name, or of Proxmox VE the number. A hypervisor
+// that is not installed has none.
 func Find(ctx context.Context, name string) ([]VM, error) {
 	var all []VM
 	program, rest, only := strings.Cut(name, ":")
@@ -101,7 +101,7 @@ type State struct {
 	Guarded   bool // its program is known to ask colod before it starts the VM
 }
 
-// State asks for it. The error names what keeps the VM from being moved.
+// State asks the hypervisor for the VM's state. The error names what keeps the VM from being moved.
 func (v *VM) State(ctx context.Context) (State, error) {
 	if v.Program == Proxmox {
 		return v.proxmoxState(ctx)

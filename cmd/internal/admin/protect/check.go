@@ -24,6 +24,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file makes the [Plan] of a [Job] (job.go): the new VM's entry for colod.yaml, the obstacles
+// on both hosts, and the expected downtime. The source is the old VM or image (source.go), and the
+// machine is the hardware that was read from it (vmimport.Machine).
+
 // Check fills the plan with all that can be found out while the VM runs. It changes nothing.
 // Obstacles on the hosts are not errors: they go to Problems.
 func (j *Job) Check(ctx context.Context) (err error) {
@@ -136,8 +140,8 @@ func (j *Job) checkHosts(ctx context.Context, there *api.SiteHost) error {
 	return nil
 }
 
-// JudgeHosts returns the obstacles in both hosts' trials of an entry, and their notes. need is the
-// disks' data in bytes.
+// JudgeHosts returns the obstacles in both hosts' checks of a VM's entry, and their notes. here is
+// this host's result, and there is the other host's. need is the disks' data in bytes.
 func JudgeHosts(here *configfile.Change, there *api.SiteHost, need int64) (problems, notes []string) {
 	add := func(to *[]string, host, what string) {
 		*to = append(*to, "host "+host+": "+strings.TrimSuffix(what, "; "))

@@ -97,7 +97,7 @@ const maxNames = 100
 
 // Describe finds a name that no file has on either host, because an image there may be all that is
 // left of another VM. describe makes Entry with that name, and returns the CD images that are not
-// to be copied. The result is the other host's trial of the entry.
+// to be copied. The result is the other host's check of the entry.
 func (in *Installer) Describe(ctx context.Context, describe func(files string) (kept []string, err error)) (*api.SiteHost, error) {
 	for i := 1; i <= maxNames; i++ {
 		name := in.Name

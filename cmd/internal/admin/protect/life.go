@@ -17,6 +17,9 @@ import (
 	"colod/coordinator/witness/registry"
 )
 
+// This file watches a VM that the [Installer] has just started for signs that its system has
+// booted.
+
 // LifeTimeout is how long after its start a new VM is watched for a sign of life. With KVM, a
 // distribution's system has a network by then. Tests shorten it.
 var LifeTimeout = 30 * time.Second

@@ -21,13 +21,17 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file connects to etcd, which is the witness, and renews the certificates of its members. A
+// host leaves a renewed certificate under a key in etcd, and the member installs it from there
+// (setup.FollowOffers).
+
 // requestTimeout bounds one request to etcd.
 const requestTimeout = 5 * time.Second
 
 // pollEvery is how often a host looks whether another machine has done its part.
 const pollEvery = 500 * time.Millisecond
 
-// site is a host's connection with etcd.
+// site is a host's connection to etcd, through which it reaches the site's other machines.
 type site struct {
 	*Host
 	*clientv3.Client

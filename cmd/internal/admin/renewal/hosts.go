@@ -13,6 +13,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file asks the other hosts to renew their certificates. Each host has one key in etcd, which
+// holds first the request and then the host's answer. The type site is this host's connection to
+// etcd (etcd.go), and the registry is the list of hosts there.
+
 // maxHosts is more than a site has.
 const maxHosts = 1000
 

@@ -26,8 +26,8 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// This file replaces the authorities of a running site. No host leads. A command writes a request
-// into etcd, each daemon then starts colod-cert-renew.service, and that runs advance:
+// This file replaces the certificate authorities of a running site. No host leads. A command writes
+// a request into etcd, each daemon then starts colod-cert-renew.service, and that runs advance:
 //
 //  1. Each host of the site reports a public key. When all have, one of them writes a plan: new
 //     authorities, encrypted for these keys.
@@ -43,6 +43,9 @@ import (
 //
 // A removed host still has the former keys while this runs. It gets no copy of the plan, because
 // the daemons no longer list it. One that forges another host's report is a compromised host.
+//
+// plan.go defines the reports, the plan and the steps. The type site is this host's connection to
+// etcd, and a member is one server of etcd (etcd.go).
 
 // Replacement is the outcome of a replacement of the authorities.
 type Replacement struct {

@@ -10,6 +10,9 @@ import (
 	"colod/coordinator/config"
 )
 
+// This file finds out where a host's certificates come from, and whether a second host holds the
+// keys of their authorities. colod setup --share copies these keys to another host.
+
 // isManaged reports whether the Ansible role has written the configuration. Its first line says so.
 func isManaged(cfg *config.Config) bool {
 	text, _ := os.ReadFile(cfg.File)

@@ -15,9 +15,11 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// This file changes a host's files in a replacement of the authorities (replace.go).
+// This file changes a host's files in a replacement of the authorities (replace.go). The host takes
+// three steps (plan.go): it trusts the new authorities too, it uses their certificates, and it
+// stops trusting the former authorities.
 
-// The folders in the directory of the authorities.
+// The folders in Host.CADir: one has the authority of the hosts, and one has the authority of etcd.
 const (
 	hostsFolder = "nodes"
 	etcdFolder  = "etcd"

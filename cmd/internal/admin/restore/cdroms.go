@@ -12,6 +12,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file restores the CD images that a backup holds, such as the CD for cloud-init. A VM's own
+// CD is one that is stored next to its first disk, under a name that colod chooses (package
+// vmfiles). A newVM is a VM that is restored on hosts that do not have it (new.go).
+
 // checkCDPlace leaves the CD images in the backup unused if the hosts would refuse their directory.
 // They accept disks in more directories than CD images.
 func (n *newVM) checkCDPlace(cfg *config.Config) {

@@ -11,6 +11,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file matches the disks of a backup with those of an existing VM, which may have gained or
+// lost disks since. A disk's place is its index in the VM's present list of disks.
+
 // nowhere is the place of a backup's disk that the VM no longer has.
 const nowhere = -2
 

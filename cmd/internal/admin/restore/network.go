@@ -13,6 +13,10 @@ import (
 	"colod/internal/hardware"
 )
 
+// This file chooses the bridges, taps and MAC addresses of a VM that is restored as a new VM, or
+// cloned. The original is the VM of which the backup was made. If the original may still run, the
+// new VM by default joins hardware.TestBridge, a bridge that leads nowhere.
+
 // placeCards gives the network cards bridges and free taps of these hosts.
 func (n *newVM) placeCards(cfg *config.Config) error {
 	var taps []string

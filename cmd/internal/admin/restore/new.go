@@ -33,12 +33,12 @@ type newVM struct {
 	*Job
 	hosts    *protect.Installer
 	vmConfig *config.Pair
-	there    *api.SiteHost // the other host's trial
+	there    *api.SiteHost // the other host's check of the entry
 	isBeside bool          // the original is still there
 	isClone  bool          // see clone.go
 	// whyNewMACs is "" if the VM keeps the MAC addresses of the backup.
 	whyNewMACs string
-	cds        map[string][]byte // the CD images in the backup, by their paths in vm
+	cds        map[string][]byte // the CD images in the backup, by their paths in vmConfig
 }
 
 func (r *Job) restoreNew(ctx context.Context) error {

@@ -141,8 +141,8 @@ func (r *Job) checkNewest(known ...api.PairStatus) error {
 	return nil
 }
 
-// inheritIdentity makes the VM the one that the backup is of, so that it continues that one's
-// series. The VM is restored whether this works or not.
+// inheritIdentity makes the VM the one that the backup is of, so that the earlier backups count as
+// its own. The VM is restored whether this works or not.
 func (r *Job) inheritIdentity(ctx context.Context) {
 	if r.Backup.VM != r.VM { // under another name, it is a new VM beside the original
 		return
@@ -170,7 +170,7 @@ func (r *Job) progress(doing string) func(*backup.Disk, int64) {
 	return func(d *backup.Disk, done int64) { r.user.ShowDisk(doing, d, done) }
 }
 
-// checkBackup reads all of it.
+// checkBackup reads the whole backup, and refuses a damaged one unless the restore is forced.
 func (r *Job) checkBackup(ctx context.Context) error {
 	err := r.Backup.Check(ctx, r.progress("checking"))
 	r.user.EndCopy()

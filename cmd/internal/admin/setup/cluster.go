@@ -20,13 +20,18 @@ import (
 	"colod/internal/certs"
 )
 
+// This file decides which machines may join, and makes their grants. The first host is the one on
+// which colod setup waits for the others. A machine proves a code that was typed there, which also
+// names its role (code.go). It then gets a grant: its certificates and the common settings
+// (grant.go).
+
 // Cluster is what the first host knows of all hosts, and signs for them.
 type Cluster struct {
 	First   string        // name of the host that invites the others
 	Group   string        // name of all hosts on the witness: that of the host that was set up first; "" = not known
 	Hosts   *Authority    // the authority of the hosts
-	Members *Authority    // of etcd and its clients; nil for an etcd of others
-	Client  *Identity     // towards an etcd of others
+	Members *Authority    // of etcd and its clients; nil for an etcd that setup has not made
+	Client  *Identity     // the client certificate for such an etcd
 	Timeout time.Duration // see Grant
 	// Connected are the names of hosts that run; nil if there is none yet.
 	Connected func() []string
@@ -43,7 +48,7 @@ type Cluster struct {
 	ready     chan struct{}
 }
 
-// NewCluster makes one whose first host has this name.
+// NewCluster makes a Cluster whose first host has this name.
 func NewCluster(first string) *Cluster {
 	return &Cluster{First: first, Group: first, names: map[string]Role{}, addresses: map[string]netip.Addr{}, ready: make(chan struct{})}
 }
@@ -64,7 +69,7 @@ func (c *Cluster) Ready(endpoints []string, own func(*Grant) error) error {
 	return err
 }
 
-// Authorities is what is known of all grants before there are any.
+// Authorities returns the part that all grants have in common, which is known before any is made.
 func (c *Cluster) Authorities() *Grant {
 	g := &Grant{Host: Identity{CA: c.Hosts.pem}}
 	if c.Client != nil {
@@ -128,7 +133,8 @@ func (c *Cluster) Towards(name string) (Identity, error) {
 	return c.Members.Issue(name, nil)
 }
 
-// take refuses a host whose certificate would be good for another one.
+// take reserves the name and the address of a machine that joins. It refuses a machine whose
+// certificate would also be valid for another one.
 func (c *Cluster) take(ctx context.Context, role Role, r Request) error {
 	if err := CheckName(r.Name); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// Role is what a host joins as.
+// Role is what a machine joins as.
 type Role string
 
 // The roles.
@@ -29,10 +29,11 @@ const Port = 7419
 
 const (
 	pinSize    = 13 // bytes of the certificate's SHA-256: 104 bits, for which nobody finds a second certificate
-	secretSize = 7  // 56 bits: who guesses has to ask the first host each time
+	secretSize = 7  // 56 bits: each guess needs a connection to the first host
 )
 
-// Code is what a person types on a host that joins.
+// Code is what a person types on a machine that joins. Its pin identifies the first host's
+// certificate, and its secret admits the machine.
 type Code struct {
 	Role    Role
 	Address string // of the first host, with port

@@ -18,10 +18,14 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file makes and writes the configuration and the certificate files of a new host or witness.
+// Their content comes from a grant: the certificates and settings that the first host has sent
+// (grant.go).
+
 // Config is colod's configuration on each host.
 const Config = "/etc/colod/colod.yaml"
 
-// File is one that a host gets.
+// File is a file that setup writes on a host or on the witness.
 type File struct {
 	Path  string
 	Data  []byte

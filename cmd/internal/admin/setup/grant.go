@@ -12,17 +12,22 @@ import (
 	"colod/internal/certs"
 )
 
+// This file has the two messages by which a machine joins the site, and the authority that signs
+// its certificates. The first host is the one on which colod setup waits for the other machines.
+
 // Request is what a host that joins says of itself.
 type Request struct {
 	Name    string `json:"name"`
 	Address string `json:"address"` // by which the others reach it
-	// Keeps is set by every host. A first host of e72ed8ef sends the authorities only then.
+	// Keeps is set by every host. A first host with colod of commit e72ed8ef sends the authorities
+	// only then.
 	Keeps bool `json:"keeps,omitempty"`
 	// Port is where etcd answers on a witness, after it has carried out its grant; 0 is etcd's own.
 	Port int `json:"-"`
 }
 
-// Grant is what the first host gives it: certificates and the settings that all have in common.
+// Grant is what the first host gives a machine that joins: certificates and the settings that all
+// have in common.
 type Grant struct {
 	First     string   `json:"first"`               // name of the first host
 	Endpoints []string `json:"endpoints,omitempty"` // of etcd
@@ -43,7 +48,7 @@ type Identity struct {
 	Key  []byte `json:"key,omitempty"`
 }
 
-// ReadIdentity reads one from files.
+// ReadIdentity reads an identity from files.
 func ReadIdentity(ca, cert, key string) (id Identity, err error) {
 	for _, f := range []struct {
 		path string

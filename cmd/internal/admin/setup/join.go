@@ -10,6 +10,10 @@ import (
 	"time"
 )
 
+// This file is the side of a machine that joins the site. It connects to the first host, on which
+// colod setup waits, and proves the code that a person has typed (code.go). In return it gets a
+// grant: its certificates and the common settings (grant.go). serve.go has the other side.
+
 // ErrRefused is all that the first host lets somebody know who has no valid code.
 var ErrRefused = errors.New("the first host has refused the code: it is mistyped, used or expired; colod setup there shows a new one")
 

@@ -14,6 +14,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file stores the two certificate authorities with their private keys, so that a second host
+// can hold them too. Hosts that share these authorities are a group. One witness can serve several
+// groups, and knows each by the name of the host that was set up first.
+
 // Names of the authorities that setup makes.
 const (
 	HostsAuthority = "colod authority"
@@ -31,7 +35,7 @@ var ErrOtherSetup = errors.New("belongs to another setup")
 type Keys struct {
 	Group string   `json:"group"` // name of the hosts on the witness; "" = not known
 	Hosts Identity `json:"nodes"`
-	Etcd  Identity `json:"etcd"` // empty with an etcd of others
+	Etcd  Identity `json:"etcd"` // empty if setup has not made the etcd
 }
 
 // FindCADir returns the directory in which a host keeps the authorities.

@@ -14,6 +14,10 @@ import (
 	"colod/internal/certs"
 )
 
+// This file is the witness's part in the renewal of its certificate. An offer is a renewed
+// certificate that a host has left in etcd (package renewal). A successor is a new authority that
+// arrives in the same way (successor.go).
+
 // OfferKey is the key in etcd at which a host leaves the renewed certificate, in DER form, for the
 // witness that has c. It is outside the hosts' prefix, which the witness does not know.
 func OfferKey(c *x509.Certificate) string {

@@ -10,8 +10,9 @@ import (
 	"unsafe"
 )
 
-// ReadCode reads the code of a command line, where "-" stands for a line of standard input. Every
-// user of the machine can read arguments, so a code among them is overwritten there.
+// ReadCode reads the secret code with which a machine joins the site (code.go) from an argument,
+// where "-" stands for a line of standard input. Every user of the machine can read arguments, so a
+// code among them is overwritten there.
 func ReadCode(arg string, in *bufio.Reader) (Code, error) {
 	if arg == "-" {
 		line, err := in.ReadString('\n')

@@ -18,6 +18,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file is the server that colod setup runs on the first host while other machines join. A
+// machine proves that it has a code (code.go), sends its name and address, and gets a grant: its
+// certificates and the common settings (grant.go). It then reports whether it could apply the
+// grant. A stranger is a connection that has not proved a code yet. join.go has the other side.
+
 const (
 	strangers  = 64               // connections without a proof; the oldest one is closed for a further one
 	perAddress = 4                // of one address

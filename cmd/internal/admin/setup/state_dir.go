@@ -10,8 +10,8 @@ import (
 	"colod/coordinator/host/backupdir"
 )
 
-// CleanStateDir removes the files that a host without VMs keeps in its state directory. It
-// returns the paths of all other files there.
+// CleanStateDir is part of undoing colod setup. It removes the files that a host without VMs keeps
+// in its state directory. It returns the paths of all other files there.
 func CleanStateDir(dir string) (left []string, err error) {
 	for _, name := range []string{"arbiter.id", "arbiter.address", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-keys", "site-files", "sessions", "needed"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {

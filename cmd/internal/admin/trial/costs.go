@@ -13,6 +13,10 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
+// This file measures what protection adds to the response time of the trial's VM, and words the
+// trial's verdict. A run is one trial in progress (trial.go). Its look asks the hosts for their
+// state, which also keeps them from ending the trial.
+
 // Cost is the median response time of one kind of request, without and with protection.
 type Cost struct {
 	Name          string  `json:"name"`

@@ -10,6 +10,8 @@ import (
 	"colod/coordinator/trial"
 )
 
+// This file measures how long new connections to the trial's VM wait during a takeover.
+
 const dialEvery = 50 * time.Millisecond
 
 // keepDialing begins a new connection every dialEvery, also while earlier ones still wait. stop

@@ -20,7 +20,8 @@ const (
 	MostFill  = 512 << 30
 )
 
-// fillFile is how many bytes one request fills. The trial's lease is renewed between requests.
+// fillFile is how many bytes one request fills. Between requests, look (trial.go) renews the
+// trial's lease, without which the hosts remove the VM.
 const fillFile = 64 << 20
 
 // MemoryCost is how much longer clients wait for each GiB of memory that the VM uses.

@@ -11,6 +11,10 @@ import (
 	"colod/internal/sys/hostnet"
 )
 
+// This file turns what the two hosts report during a trial into obstacles, each with its fix. A
+// host's Sight says how fast the trial's VM answers that host's probes, and a negative time means
+// no answer (api.TrialSight).
+
 // Obstacle is something that keeps a site from what it could do.
 type Obstacle struct {
 	Name string `json:"name"`
@@ -21,7 +25,8 @@ type Obstacle struct {
 	Cure string `json:"cure"`
 }
 
-// From these on a figure is named as an obstacle.
+// A figure above these limits is an obstacle: the time to write an ownership record, the round trip
+// of heartbeats, and the share of lost heartbeats.
 const (
 	slowRecordMS = 100.0
 	slowTripUS   = 20e3 // of 1 heartbeat in 100
@@ -137,7 +142,7 @@ func onNetwork(t *api.Trial, active string) []Obstacle {
 		"Host %s gets the VM's ARP answers from host %s, but cannot connect to %s.", other.Node, host.Node, t.Target)
 }
 
-// bad reports whether one of them is.
+// bad reports whether one of the obstacles is bad.
 func bad(all []Obstacle) bool {
 	return slices.ContainsFunc(all, func(o Obstacle) bool { return o.Bad })
 }

@@ -97,6 +97,7 @@ const (
 // errFound ends a trial early: the obstacles say why.
 var errFound = errors.New("the trial ended early")
 
+// run is one trial in progress.
 type run struct {
 	Options
 	began   time.Time
@@ -204,8 +205,10 @@ func (r *run) runUnprotected(ctx context.Context, t *api.Trial) ([]float64, erro
 	return r.timeProbes(ctx, t.Target)
 }
 
-// journey lists the steps that take the VM to the other host; "" kills its QEMU. EVPN blocks a MAC
-// address that moves five times in 180 s (RFC 7432, section 15.1), so there are only four.
+// journey lists the steps that take the VM to the other host. "" kills the primary's QEMU,
+// TrialMove is a switchover, and TrialSilence imitates the loss of the primary's host for this VM
+// only. EVPN blocks a MAC address that moves five times in 180 s (RFC 7432, section 15.1), so there
+// are only four.
 var journey = []string{"", api.TrialMove, api.TrialSilence, ""}
 
 // travel takes the VM there and back, so that its address moves to the switch port of either
@@ -311,7 +314,9 @@ func (r *run) begin(ctx context.Context) (*api.Trial, error) {
 	return t, err
 }
 
-// look asks how the VM is; a restarted colod may take a moment to answer.
+// look asks both hosts for the VM's state. That renews the trial's lease, without which the hosts
+// remove the VM. With sight, each host also probes whether the VM answers it. A restarted colod may
+// take a moment to answer.
 func (r *run) look(ctx context.Context, sight bool) (*api.Trial, error) {
 	for end := time.Now().Add(moveLimit); ; {
 		t, err := r.Client.LookAtTrial(ctx, api.TrialLook{Sight: sight, Client: r.clients != nil})

@@ -27,6 +27,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file reads the files of an appliance, which is a VM that another hypervisor has exported.
+// They are in a tar archive (OVA), or in the directory of the VM's description (OVF or VMX). The
+// appliance's manifest is its .mf file, which has checksums.
+
 // maxMembers bounds the files of an appliance. Those with most disks in chunks have some thousands.
 const maxMembers = 100_000
 

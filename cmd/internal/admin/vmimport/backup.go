@@ -19,6 +19,10 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file imports a VM from a backup that vzdump of Proxmox VE has made. vma.go reads that
+// format, and proxmox.go reads the VM's configuration in it. Each disk is a packed part: an image
+// that must be unpacked from the backup before it is copied (part.go).
+
 // unpackers are what vzdump compresses backups with, by the first bytes of a file.
 var unpackers = []struct {
 	mark string

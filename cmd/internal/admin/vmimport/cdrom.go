@@ -11,7 +11,7 @@ import (
 	"colod/qmp"
 )
 
-// refuseCD turns the result of fit's check of a CD into an error, or nil.
+// refuseCD turns the result of preflight's check of a CD into an error, or nil.
 func refuseCD(what, cure string) error {
 	if what == "" {
 		return nil

@@ -18,6 +18,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file copies one image with qemu-img. The copy has a name that ends in .part until it is
+// complete and kept. In this file, part is that temporary path, and Image.part says where an
+// archive holds the source (part.go).
+
 // Copy writes a whole copy of the image as qcow2 to a new file. The image and its backing files are
 // only read. progress is told the share that is done. What was begun is removed if it cannot be
 // finished.

@@ -17,6 +17,8 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file writes the [Machine] that an import has read as an entry of colod.yaml.
+
 // Place is where a VM is to run: what a [Machine] does not say itself.
 type Place struct {
 	Hosts  []config.PairNode

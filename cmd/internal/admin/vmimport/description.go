@@ -9,6 +9,9 @@ import (
 	"colod/coordinator/config"
 )
 
+// This file fills the VM's key description, a free text for people, from the title or the notes
+// that the VM has in its old hypervisor.
+
 // setDescription joins the texts that the source has for people into the VM's description.
 func (m *Machine) setDescription(texts ...string) {
 	for i, text := range texts {

@@ -20,7 +20,7 @@ import (
 )
 
 // FromDomain reads a libvirt domain (virsh dumpxml). What colod cannot protect is an error that
-// names the element and what to do; what differs is listed in the machine.
+// names the element and what to do; what differs is listed in Machine.Differs.
 func FromDomain(text []byte) (*Machine, error) {
 	text, err := usertext.Decode(text)
 	if text == nil {
@@ -64,7 +64,7 @@ var declaration = lazyre.New(`^\s*<\?xml[^>]*\?>`)
 
 var upstream = lazyre.New(`^pc(-i440fx|-q35)?(-\d+\.\d+)?$`)
 
-// system is hypervisor, machine type, firmware and kernel.
+// system reads the domain's hypervisor, machine type, firmware and kernel.
 func (m *Machine) system(d *libvirtxml.Domain) error {
 	if d.Type != "kvm" && d.Type != "qemu" {
 		return fmt.Errorf("domain type %q: colod runs VMs of QEMU and KVM only", d.Type)
@@ -107,7 +107,7 @@ func (m *Machine) machineType(named, base string) {
 	}
 }
 
-// firmware is UEFI with its variables, or BIOS.
+// firmware reads whether the VM boots by UEFI or by BIOS, and where its UEFI variables are.
 func (m *Machine) firmware(os *libvirtxml.DomainOS) {
 	n, l := os.NVRam, os.Loader
 	if m.UEFI = os.Firmware == "efi" || l != nil && l.Type == "pflash" || n != nil; !m.UEFI {
@@ -138,7 +138,7 @@ func (m *Machine) firmware(os *libvirtxml.DomainOS) {
 var units = map[string]int64{"": 1 << 10, "b": 1, "byte": 1, "bytes": 1, "kb": 1e3, "k": 1 << 10, "kib": 1 << 10, "mb": 1e6, "m": 1 << 20, "mib": 1 << 20,
 	"gb": 1e9, "g": 1 << 30, "gib": 1 << 30, "tb": 1e12, "t": 1 << 40, "tib": 1 << 40}
 
-// processor is processors and memory.
+// processor reads the domain's processors and memory.
 func (m *Machine) processor(d *libvirtxml.Domain) error {
 	if d.Memory == nil || units[strings.ToLower(d.Memory.Unit)] == 0 {
 		return errors.New("memory: its size is missing, or its unit is unknown")
@@ -172,7 +172,7 @@ func (m *Machine) processor(d *libvirtxml.Domain) error {
 	return nil
 }
 
-// source is a disk of the domain.
+// source is a disk with the bus and the boot order that it has in its old hypervisor.
 type source struct {
 	Disk
 	bus string

@@ -17,8 +17,12 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file takes a VM from colod back to libvirt: it checks that this host has the VM's newest
+// disks, and writes the VM's entry as a libvirt domain.
+
 // Newest refuses images of this host if the VM has continued elsewhere without them, or if their
-// newest writes are in overlays.
+// newest writes are in overlays. It reads the ledger, in which this host notes the state of its
+// images (disk.Ledger).
 func Newest(stateDir string, p *config.Pair) error {
 	l := machine.Disks(p, stateDir)
 	if !l.Replicates() {

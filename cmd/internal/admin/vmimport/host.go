@@ -9,7 +9,11 @@ import (
 	"colod/qmp"
 )
 
-// Host is what a VM can have on this host, as far as the choice of its CPU model needs it.
+// This file fits an imported VM to the machine types and CPU models of this host's QEMU. The source
+// is the VM as its old hypervisor describes it, and differs adds a warning for the user
+// (machine.go).
+
+// Host returns the CPU models that a VM can have on this host.
 func Host(ctx context.Context) placement.Facts {
 	return placement.Facts{QEMU: "here", Guests: qmp.ListCPUModels(qmp.HostAbilities(ctx, "qemu-system-x86_64"), placement.CPUs)}
 }

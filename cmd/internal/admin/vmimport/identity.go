@@ -130,7 +130,8 @@ func (m *Machine) addSMBIOS(table int, name, value string) bool {
 	return true
 }
 
-// readDomainIdentity reads a libvirt domain's. The VM sees sysinfo only with the mode sysinfo.
+// readDomainIdentity reads the identity of a libvirt domain. The VM sees sysinfo only with the mode
+// sysinfo.
 func (m *Machine) readDomainIdentity(d *libvirtxml.Domain) {
 	if d.GenID != nil {
 		m.generation = cmp.Or(strings.TrimSpace(d.GenID.Value), "auto")
@@ -174,7 +175,7 @@ func (m *Machine) readDomainIdentity(d *libvirtxml.Domain) {
 	}
 }
 
-// readIdentity reads that of a VM of Proxmox VE.
+// readIdentity reads the identity of a VM of Proxmox VE.
 func (p *proxmox) readIdentity() error {
 	ids := optionsOf(p.left.take("smbios1"), "uuid")
 	p.UUID = ids.take("uuid")
@@ -203,7 +204,7 @@ func (p *proxmox) readIdentity() error {
 	return nil
 }
 
-// readVMXIdentity reads that of a VM of VMware.
+// readVMXIdentity reads the identity of a VM of VMware.
 func (m *Machine) readVMXIdentity(v vmx) {
 	if id, err := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(v.peek("uuid.bios"))); err == nil && len(id) == 16 {
 		v.get("uuid.bios")

@@ -16,6 +16,10 @@ import (
 	"colod/internal/sys/sandbox"
 )
 
+// This file inspects a disk image with qemu-img, and refuses one that cannot be imported. A part is
+// an image that is no file of its own, such as a disk within an archive. A blank part is an empty
+// disk (part.go).
+
 // Image is a disk image as qemu-img sees it.
 type Image struct {
 	Path    string
@@ -27,7 +31,8 @@ type Image struct {
 	Others    []string
 	Snapshots []string // within it
 	files     []string // all that its content comes from
-	// Doubt is why an import refuses them: nobody has said that the image has a header.
+	// Doubt is why an import refuses the files in Others, or nil. A header that nobody has
+	// confirmed could name any file of the host (named.go).
 	Doubt error
 	part  *part       // nil for a file of its own
 	chain []imageInfo // the image and its backing files, as inspect has seen them

@@ -19,7 +19,10 @@ import (
 	"colod/qmp/disk"
 )
 
-// This file inspects the sources of a VM's disks, CDs and UEFI variables, and copies them.
+// This file inspects the sources of a VM's disks, CDs and UEFI variables, and copies them. A disk's
+// part says where an archive holds its image, and a packed part must be unpacked before it can be
+// inspected (part.go). A foreign VM comes from another hypervisor than KVM, and differs adds a
+// warning for the user (machine.go).
 
 // Fill looks at the source of each disk and CD, and chooses where its copy goes: DIR/NAME.qcow2,
 // DIR/NAME-vdb.qcow2 and so on. Nothing is written.

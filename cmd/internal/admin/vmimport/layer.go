@@ -12,6 +12,10 @@ import (
 	"colod/internal/sys/sandbox"
 )
 
+// This file has the work of qemu-img for incremental backups (package backup). A layer is a qcow2
+// image with only what differs from its backing file, the base. Input and Output stand for open
+// files in the arguments of qemu-img (part.go and qemuimg.go).
+
 // Check looks for damage in the structure of the image and of its backing files, of each by itself.
 func (i *Image) Check(ctx context.Context) error {
 	for _, part := range i.chain {

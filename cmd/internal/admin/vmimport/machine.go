@@ -1,5 +1,5 @@
-// Package vmimport turns disk images and libvirt domains into descriptions of colod's VMs, and
-// colod's VMs into libvirt domains.
+// Package vmimport turns disk images, appliances and the VMs of libvirt, Proxmox VE and VMware into
+// descriptions of colod's VMs, and colod's VMs into libvirt domains.
 package vmimport
 
 import (
@@ -21,7 +21,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Machine is the VM that colod is to run, as far as the VM's description needs it.
+// Machine is the VM that colod is to run, as far as the VM's description needs it. Each reader
+// fills it from a source: the image or the description that is imported.
 type Machine struct {
 	Name    string
 	Files   string // what the names of its copies begin with; "" for Name
@@ -108,7 +109,7 @@ type Disk struct {
 	fileSize int64
 	wanted   int64    // the size that it is to get; 0 for that of its source
 	files    []string // as those of Image
-	part     *part    // as that of Image
+	part     *part    // where an archive holds the image (part.go); nil for a file of its own
 	// described is what a libvirt domain says of the source's files; empty for other sources.
 	described describedChain
 }
@@ -131,6 +132,7 @@ func (d Disk) image() *Image {
 // errManyDisks ends the reading of a description early: each disk costs a look at all the others.
 var errManyDisks = fmt.Errorf("it has more than %d disks, which is the most that colod supports", disk.MaxDisks)
 
+// differs adds a warning for the user about something that the VM does not keep from its source.
 func (m *Machine) differs(format string, args ...any) {
 	m.Differs = append(m.Differs, fmt.Sprintf(format, args...))
 }

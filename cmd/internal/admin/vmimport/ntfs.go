@@ -12,6 +12,9 @@ import (
 	"unicode/utf16"
 )
 
+// This file reads just enough of NTFS to find out which drivers a Windows disk has, and whether
+// Windows is hibernated (windows.go).
+
 // volume is an NTFS file system, of which little more than names is read. Everything in it comes
 // from a VM, so nothing is believed without a look at its bounds.
 type volume struct {

@@ -8,6 +8,11 @@ import (
 	"strings"
 )
 
+// This file reads the description of an appliance, a VM that was exported in the Open
+// Virtualization Format (OVF), into a [Machine]. The description is a tree of XML elements
+// (ovf_tree.go). ovf_hardware.go and ovf_disks.go read the hardware, and differs adds a warning for
+// the user.
+
 // maxText bounds each description of a VM.
 const maxText = 4 << 20
 

@@ -14,6 +14,11 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file finds the disks of an OVF appliance, their order and their files. An item is a piece of
+// hardware in the description (ovf_hardware.go), and a member is one file of the appliance
+// (appliance.go). A part is an image that is no file of its own (part.go). The variable host holds
+// an item's HostResource, which names the disk's entry or file.
+
 // diskFiles are the files of one disk.
 type diskFiles struct {
 	name   string

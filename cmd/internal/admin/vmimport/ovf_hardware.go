@@ -13,6 +13,10 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file reads the processors, memory and network cards in the description of an OVF appliance.
+// A deployment option is one of several sizes in which the appliance is offered (ovf.go). differs
+// and exposes add warnings for the user (machine.go and exposure.go).
+
 // maxItems bounds the pieces of hardware of an appliance, with all its sizes. Large ones have 100.
 const maxItems = 10_000
 

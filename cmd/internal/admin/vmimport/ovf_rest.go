@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// What the import does not read of an appliance is listed, also what a later standard or a vendor
-// adds.
+// This file warns the user of all settings in an OVF appliance that the import does not read, also
+// those that a later standard or a vendor adds. An item is a piece of hardware in the description
+// (ovf_hardware.go).
 
-// Each list has what is read, or only describes or places something.
+// These lists name what needs no warning, because the import reads it, or because it is only a
+// label or an address.
 var (
 	readFields = strings.Fields(`resourcetype resourcesubtype instanceid elementname caption description name type device alias
 		allocationunits virtualquantity virtualquantityunits parent address addressonparent busnumber hostresource bootorder

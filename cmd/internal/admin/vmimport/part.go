@@ -19,6 +19,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file lets qemu-img read an [Image] wherever it is: in its own file, within an archive, or in
+// a temporary file into which it was unpacked.
+
 // part is an image that is no file of its own: another one holds it, as an archive does.
 type part struct {
 	name         string   // as the archive calls it
@@ -93,7 +96,7 @@ func (i *Image) unpacked() *os.File {
 	return i.part.file
 }
 
-// content is the bytes of the image's file, and close ends its use.
+// content returns the bytes of the image's file. The caller calls done after their use.
 func (i *Image) content() (r *io.SectionReader, done func(), err error) {
 	if f := i.unpacked(); f != nil {
 		st, err := f.Stat()

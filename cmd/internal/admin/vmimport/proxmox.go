@@ -18,6 +18,10 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file reads the configuration of a VM of Proxmox VE into a [Machine]. Each step takes the
+// keys that it reads out of proxmox.left, and the remaining keys become warnings for the user
+// (differs). proxmox_storage.go finds the files of the disks.
+
 // ProxmoxStorages is the file in which Proxmox VE describes its storages.
 const ProxmoxStorages = "/etc/pve/storage.cfg"
 
@@ -185,7 +189,7 @@ func (p *proxmox) readStartOrder() error {
 
 var cloudInitKey = lazyre.New(`^(ci[a-z]+|ipconfig\d+|sshkeys|nameserver|searchdomain)$`)
 
-// system is machine type, firmware and clock.
+// system reads the machine type, the firmware and the clock.
 func (p *proxmox) system() error {
 	if p.left["rootfs"] != "" {
 		return errors.New("this is a container, and colod protects only virtual machines")
@@ -235,7 +239,7 @@ func (p *proxmox) system() error {
 	return nil
 }
 
-// processor is processors and memory.
+// processor reads the processors, the memory and the guest agent.
 func (p *proxmox) processor() error {
 	cores, err1 := p.number("cores", 1)
 	sockets, err2 := p.number("sockets", 1)

@@ -9,6 +9,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file finds the file or block device of each volume of a VM of Proxmox VE, from the storages
+// in /etc/pve/storage.cfg.
+
 // storagesOf reads the storages: "TYPE: NAME", and their settings in the lines below, which are
 // indented.
 func storagesOf(text []byte) (map[string]options, error) {

@@ -19,6 +19,9 @@ import (
 	"colod/qmp"
 )
 
+// This file runs qemu-img in a sandbox that lets it open only the named files, and reads its
+// progress and its errors.
+
 // Output stands in the arguments of WorkOn for the file that qemu-img writes.
 const Output = "/proc/self/fd/3"
 

@@ -2,7 +2,8 @@ package vmimport
 
 import "fmt"
 
-// All readers refuse the same disks, in the same words. setting is what the source calls it.
+// This file has the errors for disks that colod cannot import, so that the readers of all
+// hypervisors' formats use the same words. setting is the hypervisor's own name for the cause.
 
 func refuseShared(disk, setting string) error {
 	return fmt.Errorf("disk %s is shared (%s): a disk that several VMs write cannot be replicated; take it out, or let the VM mount a network file system",

@@ -105,8 +105,8 @@ domain/devices/watchdog domain/devices/shmem domain/devices/parallel domain/devi
 domain/devices/interface/virtualport domain/devices/interface/filterref domain/devices/interface/bandwidth
 `
 
-// hosts are the elements of a domain that are no settings of the VM: libvirt makes them itself for
-// the host that it runs on, or they place a device that the VM has elsewhere.
+// hosts lists the elements of a domain that are no settings of the VM: libvirt makes them itself
+// for the host that it runs on, or they place a device that the VM has elsewhere.
 const hosts = `
 domain/resource domain/seclabel domain/devices/emulator domain/devices/audio domain/devices/disk/address domain/devices/controller/address
 domain/devices/controller/target domain/devices/serial/address domain/devices/input/address domain/devices/memballoon/address

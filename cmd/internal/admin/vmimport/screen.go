@@ -41,8 +41,8 @@ func (m *Machine) chooseDisplay(known []string) {
 	}
 }
 
-// readScreen reads that of a libvirt domain. libvirt adds a display device to a domain that has
-// only graphics.
+// readScreen reads the screen of a libvirt domain. libvirt adds a display device to a domain that
+// has only graphics.
 func (m *Machine) readScreen(d *libvirtxml.Domain) {
 	switch videos := d.Devices.Videos; {
 	case len(videos) > 0 && videos[0].Model.Type != "none":

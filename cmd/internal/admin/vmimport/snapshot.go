@@ -17,6 +17,10 @@ import (
 	"colod/qmp"
 )
 
+// This file refuses to import an image that is only a piece of a disk, or whose newer data are in a
+// snapshot file of VMware, VirtualBox, Hyper-V or libvirt. A checkpoint is here Hyper-V's word for
+// a snapshot.
+
 // rejectOldState refuses a disk that has a snapshot file. After a snapshot the hypervisor writes to
 // the new file only, so the disk itself looks whole and has the data from before.
 func (d *Disk) rejectOldState() error {

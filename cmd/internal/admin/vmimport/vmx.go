@@ -13,6 +13,10 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file reads the settings of a VM of VMware (a .vmx file) into a [Machine]. The type appliance
+// finds the disks in that file's directory (appliance.go). differs and exposes add warnings for the
+// user (machine.go and exposure.go).
+
 // vmxLine is a setting: memsize = "2048". VMware writes quotes, and people leave them out.
 var vmxLine = lazyre.New(`^\s*([A-Za-z0-9_.:+-]+)\s*=\s*(?:"([^"]*)"|([^"#]*?))\s*(?:#.*)?$`)
 

@@ -37,9 +37,9 @@ func (i *Image) whole(ctx context.Context) error {
 // behindEnd is how qemu-img says that an image refers to what its file does not have.
 var behindEnd = lazyre.New(`exceeding the end of the file|points after EOF`)
 
-// check has qemu-img follow all references within the image. Other damage is not refused: wrong
-// counts, as a VM leaves them that was killed, do not matter to who only reads, and neither can an
-// image be checked that a VM uses.
+// check has qemu-img follow all references within the image. Other damage is not refused: a killed
+// VM leaves wrong reference counts, which do not affect reading, and qemu-img cannot check an image
+// that a VM uses.
 func (i *Image) check(ctx context.Context) error {
 	options, name := i.named()
 	cmd, err := command(ctx, i.reading(), append(append([]string{"check"}, options...), name)...)

@@ -10,6 +10,10 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file looks into a VM's first disk for its firmware and for Windows, and gives Windows the
+// devices for which it has drivers. A volume is an NTFS file system (ntfs.go). A packed disk cannot
+// be read before it is unpacked (part.go).
+
 // hyperV are the flags of a CPU model by which Windows knows that it runs in a VM. It then needs
 // less time for its clock, timers, locks and interrupts. Only KVM has them. Each is in the state
 // that a checkpoint carries, or the same on all hosts. hv_reenlightenment is not among them: QEMU

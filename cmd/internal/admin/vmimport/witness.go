@@ -19,8 +19,9 @@ import (
 const witnessPatience = 10 * time.Second
 
 // ConfirmNewest returns an error unless the witness confirms that no other host has run the VM
-// after this one. The ledger that [Newest] reads cannot tell, because a host that was off has not
-// learned that the VM continued elsewhere. It needs no daemon.
+// after this one. The ledger, this host's own note of the state of its images that [Newest] reads,
+// cannot tell, because a host that was off has not learned that the VM continued elsewhere. It
+// needs no daemon.
 func ConfirmNewest(ctx context.Context, cfg *config.Config, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, witnessPatience)
 	defer cancel()

@@ -22,6 +22,10 @@ import (
 	"colod/netfilter"
 )
 
+// This file has the steps that set up any host, whether it is the first one or joins: checking it,
+// asking for its name, address and bridge, writing its files, and waiting for its connections. A
+// grant has the host's certificates and the common settings (setup.Grant).
+
 // checkHost runs the doctor, and shows what is missing on this host.
 func (w *Wizard) checkHost(ctx context.Context) error {
 	w.printf("Checking this host. Without KVM this takes up to 20 s.")

@@ -17,6 +17,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file is the first host's part while other machines join. It makes a code for each role,
+// which a person types on that machine, or which ssh brings there. A machine that proves its code
+// gets a grant: its certificates and the common settings (package setup).
+
 // joinResult is what a machine has reported after it got its grant.
 type joinResult struct {
 	role setup.Role

@@ -12,6 +12,10 @@ import (
 	"colod/internal/exitcode"
 )
 
+// This file is colod setup on a machine that joins. The first host, on which colod setup waits, has
+// shown a code. With that code the machine fetches a grant: its certificates and the common
+// settings (package setup).
+
 // Join sets up this machine as the host or the witness that the code is for.
 func (w *Wizard) Join(ctx context.Context, code setup.Code) error {
 	if os.Geteuid() != 0 {

@@ -17,6 +17,11 @@ import (
 	"colod/internal/certs"
 )
 
+// This file copies the certificate authorities with their keys to a second host, so that either
+// host can renew certificates and replace the other. They travel in a grant, the first host's
+// answer to a machine that joins (setup.Grant). The file also finds the lost hosts, which a new
+// host may replace.
+
 func (w *Wizard) checkShareOptions() error {
 	if w.Share && (w.AddHost || w.RenewWitness || w.WitnessSSH != "" || len(w.Etcd) > 0) {
 		return errors.New("--share only copies the authorities: use it without the options for a new host, the witness and etcd")

@@ -13,10 +13,10 @@ import (
 	"colod/cmd/internal/admin/setup"
 )
 
-// Commands for the shell of a machine that is set up over ssh. The code is the first line of its
-// input, because every user of both machines can read arguments. The witness needs no package of
-// colod: the rest of the input is colod-witness, which installs itself, or this program, for as long
-// as it runs.
+// Commands for the shell of a machine that is set up over ssh. The code, which admits the machine
+// to the site (setup.Code), is the first line of its input, because every user of both machines can
+// read arguments. The witness needs no package of colod: the rest of the input is colod-witness,
+// which installs itself, or this program, for as long as it runs.
 const (
 	hostScript    = `read -r code; command -v colod >/dev/null || exit 127; echo "$code" | colod setup - --yes`
 	witnessScript = `read -r code; umask 077; d=$(mktemp -d) && cat >"$d/%[1]s" && chmod 700 "$d/%[1]s" && echo "$code" | "$d/%[1]s" setup - %[2]s; rc=$?; rm -rf "$d"; exit $rc`

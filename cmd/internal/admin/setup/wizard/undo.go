@@ -32,7 +32,7 @@ func (w *Wizard) Undo(ctx context.Context) error {
 }
 
 func (w *Wizard) undoHost(ctx context.Context) error {
-	cfg, err := site.LoadConfig(setup.Config) // the file still has the entries of deleted guests
+	cfg, err := site.LoadConfig(setup.Config) // the file still has the entries of deleted VMs
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file checks that the daemon can use the witness, and makes the hosts accept a witness that
+// colod setup has renewed or replaced.
+
 // repairWitness is the advice for a witness that colod cannot use.
 const repairWitness = `If the witness is switched off or unreachable, start it or repair its network.
 To replace a witness that colod setup made, or if it has another address, run: colod setup --witness
