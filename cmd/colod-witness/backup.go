@@ -22,6 +22,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file backs up and restores the etcd of one group of hosts. A site (site.go) is that group's
+// directory on the witness. The keeper (keep.go) maintains the running etcd, and asks every minute
+// whether a backup is due.
+
 const (
 	backupEvery = 10 * time.Minute // at most, and only after a change
 	backupsKept = 30
@@ -68,8 +72,9 @@ func (s *site) backups() (all []saved, err error) {
 	return all, nil
 }
 
-// order lists the backups as they were made. Their names cannot tell that: the clock of a small
-// machine goes back, and so does etcd's revision after a restore.
+// order is the path of the file that lists the backups in the order in which they were made. Their
+// names cannot tell that: the clock of a small machine goes back, and so does etcd's revision after
+// a restore.
 func (s *site) order() string { return filepath.Join(s.dir, "backups.order") }
 
 // noteOrder comes before the backup is written, so that a power cut leaves no new one unlisted.
@@ -151,8 +156,8 @@ func (k *keeper) save(ctx context.Context, path string) error {
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// restore replaces the data of etcd by a backup. The old ones stay beside it. from may be "", for
-// the newest backup.
+// restore replaces the data of etcd by a backup. The old data stay in the directory that restore
+// returns. from may be "", for the newest backup.
 func (s *site) restore(from string, now time.Time) (was string, err error) {
 	lock, err := s.lock()
 	if err != nil {

@@ -11,6 +11,9 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
+// This file starts etcd, and advises a restore if its database seems damaged. A site (site.go) is
+// the witness's directory for one group of hosts, with the data and the backups of their etcd.
+
 // restoreAdvice is for an etcd that does not start.
 func (s *site) restoreAdvice() string {
 	command := "colod-witness restore " + s.name()

@@ -18,7 +18,9 @@ import (
 	"colod/internal/certs"
 )
 
-// keeper looks after a running etcd: backups, space, certificate.
+// keeper maintains the running etcd of one group of hosts, whose directory is the site (site.go).
+// It makes backups, keeps disk space free, and warns before the certificate expires. The reserve is
+// a file that holds disk space back for etcd.
 type keeper struct {
 	*site
 	client *clientv3.Client
@@ -31,8 +33,8 @@ const (
 	roomToStart = 64 << 20  // for a new witness, and below that status reports it
 	roomToKeep  = 32 << 20  // below that the reserve is given up, and no backup is made
 	reserved    = 32 << 20  // size of the reserve
-	roomForIt   = 256 << 20 // free space with which it is made
-	wasted      = 8 << 20   // of the database, for which it is worth to write it again
+	roomForIt   = 256 << 20 // free space that is needed to make the reserve
+	wasted      = 8 << 20   // unused space in the database that justifies defragmenting it
 )
 
 // tellEvery is how often the same problem is logged.

@@ -24,8 +24,11 @@ import (
 	"colod/internal/certs"
 )
 
-// What etcd does for many members and thousands of requests a second is set to what a few hosts
-// need, so that it takes little memory and writes little to an SD card. None of it weakens a
+// This file configures and runs the embedded etcd of one group of hosts. A site (site.go) is that
+// group's directory, with its settings, certificates and data.
+
+// etcd's defaults suit many members and thousands of requests per second. These values suit a few
+// hosts, so that etcd takes little memory and writes little to an SD card. None of it weakens a
 // promise: a write is answered when it is in the log on the disk.
 const (
 	segment = 4 << 20 // bytes of a file of the log, which is made at once
@@ -37,7 +40,8 @@ const (
 	snapshotCount, catchUp = 2000, 10
 )
 
-// The only member is in a cluster by itself, and needs no address for others.
+// The only member, which is etcd's word for a server, is in a cluster by itself, and needs no
+// address for others.
 const (
 	memberName = "witness"
 	peerURL    = "http://localhost:2380"
@@ -75,7 +79,7 @@ func (s *site) config() (*embed.Config, error) {
 }
 
 // logger has only what ends etcd. Its other messages are about slow disks, which they would make
-// slower, and about every connection that ends with it.
+// slower, and about every connection that ends when etcd stops.
 func logger() *zap.Logger {
 	enc := zap.NewProductionEncoderConfig()
 	enc.TimeKey, enc.CallerKey, enc.StacktraceKey = "", "", ""

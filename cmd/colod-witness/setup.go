@@ -23,6 +23,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file has the commands setup and remove, which begin and end the service for a group of
+// hosts. Setup gets a grant (setup.Grant) from the group's first host: the certificates for etcd.
+// It stores the grant in a site (site.go), which is the group's directory on this machine.
+
 // unit is a template: each group of hosts has an instance.
 //
 //go:embed colod-witness@.service
@@ -185,7 +189,8 @@ func (j *joining) fromFiles(ctx context.Context) error {
 	return j.set()
 }
 
-// findRenewed returns the site that a grant renews, or nil. What stands against it, adopt reports.
+// findRenewed returns the site that a grant renews, or nil. It ignores errors, because adopt
+// reports them.
 func (j *joining) findRenewed(r setup.Request, g *setup.Grant) *site {
 	all, _ := sites(j.dir)
 	c, err := readClaim(g, r.Address)

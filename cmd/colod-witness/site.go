@@ -129,10 +129,11 @@ func choose(dir, name string) (*site, error) {
 	return nil, fmt.Errorf("%s: no such hosts here; there are: %s", name, strings.Join(names, ", "))
 }
 
-// adopt takes a grant: of hosts that are known it renews the certificate. Others get a site of
-// their own. With moves a person has named the address. Else the certificate has to be for the one
-// that the hosts use: in a cloud this machine does not know it. r may ask for the port of a new
-// site.
+// adopt stores a grant, which has the certificates that a group's first host sends during setup.
+// For a known group, adopt renews the certificate. A new group gets a site of its own. moves says
+// that a person has named the address. Otherwise the address must be the one that the hosts already
+// use, because a machine in a cloud may not know its public address. r may ask for the port of a
+// new site.
 func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, err error) {
 	c, err := readClaim(g, r.Address)
 	if err != nil {
@@ -146,7 +147,7 @@ func adopt(dir string, r setup.Request, g *setup.Grant, moves bool) (s *site, er
 		return nil, err
 	}
 	if s != nil {
-		if r.Port != 0 && r.Port != s.Port { // as for other hosts that have the same name and authority
+		if r.Port != 0 && r.Port != s.Port { // may be new hosts with the same name and authority
 			return nil, fmt.Errorf("the hosts of %s use this witness at port %d, and port %d would cut them off: nothing was changed. "+
 				"Give new hosts an authority of their own. To move these, change the port in %s first", s.name(), s.Port, r.Port, filepath.Join(s.dir, "witness.json"))
 		}

@@ -23,6 +23,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file has the command status. It examines each site, which is the witness's directory for one
+// group of hosts (site.go), and queries that group's etcd.
+
 // state is what status shows of a group of hosts.
 type state struct {
 	Hosts          []host     `json:"hosts"`

@@ -14,12 +14,18 @@ import (
 	"colod/cmd/internal/admin/setup"
 )
 
+// This file decides which group of hosts a new certificate is for, and keeps the groups apart. A
+// grant (setup.Grant) is what a group's first host sends during setup: its name, the authorities to
+// trust, and a certificate with its key. That certificate is for the member, which is etcd's word
+// for a server. A site (site.go) is the directory that the witness keeps for one group.
+
 // claim is what a grant proves. Certificates of authorities are public, and names are chosen by the
-// sender. Only a signature on a certificate whose key has come too shows whose grant it is.
+// sender. So only the signature on the member's certificate, whose key is in the grant, shows who
+// has sent the grant.
 type claim struct {
-	hosts   string              // the name that it gives itself
+	hosts   string              // the name that the grant gives its group of hosts
 	chain   []*x509.Certificate // of the member, then the intermediate ones
-	trusted []*x509.Certificate // authorities whose clients it wants to let in
+	trusted []*x509.Certificate // authorities whose clients etcd is to let in
 }
 
 // readClaim refuses a grant with which etcd could not answer at address.
