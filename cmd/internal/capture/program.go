@@ -16,6 +16,9 @@ import (
 	"colod/compare/report"
 )
 
+// This file runs colod-capture as a child process, and defines the JSON that colod exchanges with
+// it.
+
 // Program is the name of the program that works with captures.
 const Program = "colod-capture"
 

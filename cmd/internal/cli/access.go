@@ -20,7 +20,11 @@ import (
 	"colod/internal/certs"
 )
 
-// certClientCommand makes what a caller of the API over TLS shows.
+// This file has colod access and colod cert client, which give and revoke access to the web page
+// and the API. Tokens and revocations are stored among the settings that all hosts share.
+
+// certClientCommand makes the certificate with which a caller of the API identifies itself over
+// TLS.
 func (c *cli) certClientCommand() *cobra.Command {
 	var dir, caDir, role string
 	var days int

@@ -143,8 +143,8 @@ func preferVMToVerb(ctx context.Context, root *cobra.Command, args []string) {
 	}
 }
 
-// untilHangup is ctx for what must clear up after an interruption: the end of the terminal is one
-// too, except under nohup.
+// untilHangup returns a context that also ends when the terminal is closed, except under nohup. It
+// is for commands that must clean up after an interruption.
 func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	if signal.Ignored(syscall.SIGHUP) {
 		return context.WithCancel(ctx)

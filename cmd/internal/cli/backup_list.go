@@ -93,9 +93,9 @@ func (c *cli) listSiteVMs(ctx context.Context) ([]api.OverviewGuest, error) {
 	return site.Guests, nil
 }
 
-// listForAllVMs prints one table of what find returns for each VM. format returns an item for JSON,
-// and as a row. A VM without items has a row too. If find fails for a VM, the table still has
-// the others, but JSON has only the error.
+// listForAllVMs prints one table of what find returns for each VM. format returns an item both as a
+// value for JSON and as a row. A VM without items has a row too. If find fails for a VM, the table
+// still has the others, but JSON has only the error.
 func listForAllVMs[T any](c *cli, vms []api.OverviewGuest, columns string, find func(*api.PairStatus) ([]T, error), format func(vm string, item T) (any, string)) error {
 	all, errs := []any{}, []error(nil)
 	w := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0) // which prints nothing before Flush

@@ -16,6 +16,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file has colod snapshot clone, which copies a snapshot into image files. colod clone, which
+// makes a new VM, is in clone_vm.go.
+
 func (c snapshotCommands) cloneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "clone VM NAME FILE",

@@ -10,6 +10,9 @@ import (
 	"colod/coordinator/client"
 )
 
+// This file has colod clone. A clone is a restore, under a new name, from the original's present
+// disks. So restoreUser (restore.go) makes the job and shows its progress.
+
 func (c vmCommands) cloneCommand() *cobra.Command {
 	r := &restoreUser{cli: c.cli}
 	cmd := &cobra.Command{

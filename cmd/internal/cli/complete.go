@@ -56,8 +56,8 @@ func completeArgument(c *cli, cmd *cobra.Command, args []string, begun string) (
 	return all, cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeKey returns the keys of colod set that begin so. Of a key whose end begins so, it returns
-// that end.
+// completeKey returns the keys of colod set that start with begun. It may return only the last
+// parts of a key, such as memory for vm.memory, if those name the key.
 func completeKey(ofVM bool, begun string) (all []cobra.Completion) {
 	values := config.ListDefaults()
 	if !ofVM {
@@ -78,8 +78,8 @@ func completeKey(ofVM bool, begun string) (all []cobra.Completion) {
 	return all
 }
 
-// vmNames are the VMs of the site whose names begin so, with their
-// state; none when it does not answer soon.
+// vmNames are the VMs of the site whose names start with begun, with their states. There are none
+// if the daemon does not answer soon.
 func (c *cli) vmNames(ctx context.Context, begun string) []cobra.Completion {
 	if ctx == nil {
 		ctx = context.Background()

@@ -10,6 +10,9 @@ import (
 	"colod/coordinator/pair/identity"
 )
 
+// This file has colod disk choose. The hosts' disks have parted if the VM has run on each host from
+// the same older state, so that each host has writes which the other lacks.
+
 func (c *cli) diskChooseCommand() *cobra.Command {
 	var yes bool
 	timeout := time.Hour

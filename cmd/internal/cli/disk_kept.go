@@ -11,6 +11,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file prints the part of colod disk list about data that a person must decide on. A kept
+// image is a file that may hold data which the VM's present disk lacks (api.KeptImage). Other data
+// is listed if only one host may have it.
+
 // listedDisk is a disk in the output of colod disk list.
 type listedDisk struct {
 	api.MachineDisk
@@ -38,7 +42,6 @@ func listDisks(vm *api.OverviewGuest) []listedDisk {
 	return disks
 }
 
-// printOnOneHost lists the data besides kept images that only one host may have.
 // listHostInventory prints what only this host may have, or nothing. The package's removal and the
 // playbooks show that text.
 func (c *cli) listHostInventory(file string) error {
@@ -57,6 +60,7 @@ func (c *cli) listHostInventory(file string) error {
 	return nil
 }
 
+// printOnOneHost lists the data besides kept images that only one host may have.
 func printOnOneHost(w io.Writer, all []api.KeptImage) {
 	if len(all) > 0 {
 		fmt.Fprintln(w, "\nData that only one host may have:")

@@ -74,7 +74,8 @@ events, one object per line; add --sentences to get the sentences as JSON.`,
 	return cmd
 }
 
-// eventPrinter prints either kind of events.
+// eventPrinter prints either kind of events: the sentences of the site's timeline, or the raw
+// events, which are the changes of state on this host.
 type eventPrinter struct{ *cli }
 
 // checkName refuses a VM that neither exists nor has had any event. "" stands for all.

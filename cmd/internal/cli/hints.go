@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// This file suggests a command when a user has typed one that colod does not have.
+
 const addHost = "host add HOST"
 
 // neighbours are the words of qm, virsh and similar tools, with the command that does the job here.

@@ -22,6 +22,9 @@ import (
 	"colod/internal/exitcode"
 )
 
+// This file keeps libvirt and Proxmox VE from starting the old original of a VM that colod now
+// runs. Their hook scripts call the hidden command colod hook before each start.
+
 // proxmoxVMs is where Proxmox VE has the configurations of its VMs.
 const proxmoxVMs = "/etc/pve/qemu-server"
 
@@ -69,9 +72,9 @@ var macAddress = regexp.MustCompile(`(?i)\b([0-9a-f]{2}:){5}[0-9a-f]{2}\b`)
 
 var stateDirLine = regexp.MustCompile(`(?m)^state_dir: *["']?([^"'\s]+)`)
 
-// listLaunchNotes returns the files in which colod keeps the machine of each VM that has run on
-// this host, also if the configuration cannot be read. A VM that a command has added is in no
-// configuration.
+// listLaunchNotes returns the files in which colod keeps the virtual hardware of each VM that has
+// run on this host, also if the configuration cannot be read. A VM that a command has added is in
+// no configuration.
 func listLaunchNotes(configuration string) []string {
 	dir := "/var/lib/colod"
 	text, _ := os.ReadFile(configuration)

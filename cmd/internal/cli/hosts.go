@@ -16,6 +16,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file has colod host list, and the table of colod status --all. Both print an api.Cluster,
+// which is what one host knows of all hosts and VMs. A view in it is one host's report on one VM.
+
 func (c hostCommands) hostListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",

@@ -7,7 +7,8 @@ import (
 	"colod/internal/exitcode"
 )
 
-// interruptible is a file whose reader Ctrl-C ends: the signal itself only ends the context.
+// interruptible is a file whose Read fails after Ctrl-C. The signal only cancels the command's
+// context, which would not stop code that reads a long file.
 type interruptible struct {
 	io.ReadSeeker
 	ctx context.Context

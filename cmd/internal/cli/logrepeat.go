@@ -27,7 +27,7 @@ type repeatFilter struct {
 	mu     sync.Mutex
 	kinds  map[string]*kind
 	key    []byte
-	sweeps time.Time // when kinds may be searched for rested ones again
+	sweeps time.Time // when kinds that have their whole burst back are next forgotten
 }
 
 type kind struct {

@@ -77,8 +77,9 @@ func readLines[T any](ctx context.Context, apiClient *api.Client, method, path s
 	}
 }
 
-// unfinished gives an error of an operation its exit code. The daemon carries on with most for
-// which nobody waits any longer.
+// unfinished explains why the operation named what has no result, and gives the error its exit
+// code. The daemon continues most operations after the command has timed out or was interrupted, so
+// the message says that.
 func unfinished(err error, what string, timeout time.Duration) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: no result within %s; it continues, see colod status", what, timeout)
@@ -111,8 +112,8 @@ func (c *cli) oneVM(ctx context.Context, args []string) (string, error) {
 	return "", usageError(fmt.Errorf("host %s has %d VMs; name one", st.Node, len(st.Pairs)))
 }
 
-// answeringVM is oneVM for a question whose answer may take any time. A daemon that hangs is
-// noticed before.
+// answeringVM is oneVM for a request that may take any time. It first checks that the daemon
+// answers, so that the command does not wait for a daemon that hangs.
 func (c *cli) answeringVM(ctx context.Context, args []string) (string, error) {
 	if len(args) == 1 {
 		if _, err := c.fetchStatus(ctx, nil); err != nil {
@@ -151,9 +152,9 @@ every other host that could run the VM is off, or cannot reach any client.
 If another host has taken over meanwhile, colod ends the VM here as soon as the witness
 is back.`
 
-// loses is what a start of the VM from this host's disks would lose, as a paragraph behind a
-// warning; "" if no such start is possible, or if colod does not answer, which the request itself
-// reports.
+// loses returns a paragraph for a warning, which says what a start of the VM from this host's disks
+// would lose. It returns "" if no such start is possible, or if the daemon does not answer. The
+// request that follows reports a silent daemon.
 func (c vmCommands) loses(ctx context.Context, name string) string {
 	st, err := c.fetchStatus(ctx, nil)
 	if err != nil {

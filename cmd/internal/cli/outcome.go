@@ -15,6 +15,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file prints the result of an operation on a VM, such as a start, a move or a deletion.
+
 // showOutcome reports an operation that has succeeded.
 func (c *cli) showOutcome(op pair.Op, st *api.PairStatus) error {
 	if c.json {

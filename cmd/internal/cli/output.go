@@ -7,8 +7,8 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// output is standard output that is no terminal. It keeps the first error, because an answer that
-// is cut off is none: of a full disk, as a rule.
+// output is standard output that is no terminal. It keeps the first error, so that a command fails
+// if its output is cut off, for example by a full disk.
 type output struct {
 	to  io.Writer
 	err error

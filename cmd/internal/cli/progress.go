@@ -11,8 +11,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// progress shows how far something long is: in one line of a terminal, else a line each ten
-// seconds.
+// progress shows how far a long task is. On a terminal it rewrites one line. Otherwise it prints a
+// line every ten seconds.
 type progress struct {
 	out      io.Writer
 	terminal bool

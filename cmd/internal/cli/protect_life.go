@@ -14,6 +14,10 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file has the last step of colod protect and colod create. It waits for a sign of life, which
+// is a network frame from the new VM. protectReporter (protect_output.go) prints the steps, and
+// protect.Installer has put the VM on its hosts.
+
 // awaitNewVM waits until a VM that has just started is protected, and briefly for a sign of life.
 // Then it says what it saw. The timeout is that of the whole wait; 0 is none.
 func (r *protectReporter) awaitNewVM(ctx context.Context, in *protect.Installer, timeout time.Duration) error {

@@ -26,6 +26,9 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file has colod report and its verbs. A report describes one divergence: the bytes in which
+// the two copies differed, and the likely cause (package compare/report).
+
 // reportFlags choose reports and where they come from.
 type reportFlags struct {
 	dir, host    string
@@ -158,7 +161,7 @@ func (f *reportFlags) end(filter report.Filter, now time.Time) time.Time {
 	return filter.Until
 }
 
-// errLeft says that somebody has left the loop.
+// errLeft is what a callback returns to stop reading reports or events early.
 var errLeft = errors.New("no more reports are wanted")
 
 func (c *cli) reportCommand() *cobra.Command {

@@ -10,7 +10,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// applySuggestions adds the harmless tolerances.
+// applySuggestions is colod report suggest --apply. It gives the VM each suggested tolerance whose
+// cause is certain and that has no warning. For the others, it prints the command that adds them.
 func (c *cli) applySuggestions(ctx context.Context, name string, all []report.Suggestion) (err error) {
 	applied, rules := []string{}, []string{}
 	for _, s := range all {

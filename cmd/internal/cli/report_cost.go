@@ -18,7 +18,11 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// protectionCost is what protection costs a VM by what it did lately.
+// This file computes and prints what protection costs a VM, for colod report summary. A record
+// describes one checkpoint (api.CheckpointRecord). A point has the VM's activity in one interval of
+// time (api.Point). The bound is checkpoint.max_pause, the longest pause that the user allows.
+
+// protectionCost is what protection has recently cost a VM.
 type protectionCost struct {
 	Hours       float64            `json:"hours"` // that the figures are of
 	Checkpoints map[string]float64 `json:"checkpoints_per_hour"`

@@ -16,6 +16,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file collects a VM's reports of divergences, and its records of checkpoints, from all of its
+// hosts for colod report. Each host has only those of its time as the primary.
+
 // listHosts returns the hosts of a VM, this one first.
 func listHosts(vm *api.PairStatus) []string {
 	hosts := []string{vm.Node}

@@ -61,7 +61,7 @@ func Main(version string) int {
 // execute runs one command line and returns the exit code.
 func execute(ctx context.Context, version string, args []string, out, errOut io.Writer) int {
 	answer := &output{to: out}
-	if !isTerminal(out) { // who draws on one needs the file itself
+	if !isTerminal(out) { // commands that draw on a terminal need the *os.File itself
 		out = answer
 	}
 	c := &cli{version: version, out: out, err: errOut}
@@ -136,8 +136,7 @@ func (c *cli) note(format string, args ...any) {
 	}
 }
 
-// noArgs, exactArgs and rangeArgs are cobra's checks with the exit code of
-// wrong usage.
+// noArgs and rangeArgs are cobra's checks with the exit code of wrong usage.
 func noArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		meant := ""

@@ -7,6 +7,8 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file lets all flags for durations accept the forms of the configuration, such as 5min or 7d.
+
 // typedDuration is a flag that reads a duration as the configuration does.
 type typedDuration struct{ pflag.Value }
 
@@ -18,7 +20,8 @@ func (f typedDuration) Set(text string) error {
 	return f.Value.Set(d.String())
 }
 
-// acceptTypedDurations does that for all flags of a command and of those below it.
+// acceptTypedDurations makes a typedDuration of each duration flag of cmd, and of the commands
+// below it.
 func acceptTypedDurations(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {

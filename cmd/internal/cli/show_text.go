@@ -18,6 +18,8 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file prints the text of colod show, from the shownVM that show.go has fetched.
+
 // sheet writes labelled lines in sections. A section without lines is left out.
 type sheet struct {
 	w       io.Writer

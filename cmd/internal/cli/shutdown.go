@@ -16,6 +16,9 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file has what the commands share that shut a VM down. The grace period is the time that the
+// VM's operating system gets to shut down. The command colod shutdown itself is in ops.go.
+
 // quietWait is how long a VM may take to shut down before the command shows that it waits.
 const quietWait = 2 * time.Second
 

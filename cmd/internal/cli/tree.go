@@ -24,7 +24,7 @@ type (
 // section is a titled list of commands in the help.
 type section struct {
 	title    string
-	first    bool // it is in the first help, and not only in colod help all
+	first    bool // it is in the plain help, and not only in colod help all
 	commands []*cobra.Command
 }
 

@@ -18,6 +18,10 @@ import (
 	"colod/internal/util/termsafe"
 )
 
+// This file makes a command wait until its VM is no longer busy with something that is in the
+// command's way. That can be another operation, a copy to the other host, a backup or a comparison
+// of the disks. Package hostapi names these activities.
+
 var (
 	afterOperation = []string{hostapi.Operation}
 	afterCopy      = []string{hostapi.Operation, hostapi.Copy}
@@ -25,8 +29,8 @@ var (
 )
 
 // obstacles are what each command waits for, beside a change of roles. shutdown and delete override
-// whatever is under way, and reset, resume and set may be the cure for what hangs. A backup holds
-// no move back: it may last for hours, and a nightly one tries again.
+// whatever is under way, and reset, resume and set may be the cure for what hangs. migrate does not
+// wait for a backup, because a backup may last for hours, and a nightly one is retried.
 var obstacles = map[string][]string{
 	"start": nil, "reset": nil, "resume": nil, "disk choose": nil,
 	"pause": afterOperation, "reboot": afterOperation, "set": afterOperation, "disk add": afterOperation,
@@ -100,8 +104,9 @@ func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, er
 	return a.Busy, err
 }
 
-// await returns when the command can begin. A --timeout that was given bounds the wait, and loses
-// its time. Its default does not count the time of a copy, which the daemon ends if it stalls.
+// await returns when the command can begin. If the user has given --timeout, it bounds the wait,
+// and the command gets only the time that is left. The default timeout does not count the time of a
+// copy, because the daemon ends a copy that stalls.
 func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err error) {
 	ctx, f, began := cmd.Context(), cmd.Flags(), time.Now()
 	noWait, _ := f.GetBool("no-wait")

@@ -10,7 +10,8 @@ import (
 // KiB for networks.
 const maxPacket = 16 << 20
 
-// The blocks of pcapng that have packets.
+// Types of pcapng's blocks: the three that hold packets, and the header of a section, which gives
+// the byte order.
 const (
 	blockPacket   = 2
 	blockSimple   = 3
@@ -18,8 +19,8 @@ const (
 	blockSection  = 0x0a0d0d0a
 )
 
-// blocks passes on a file in the format pcapng, and refuses what its reader would reserve memory
-// for without end: that believes every length.
+// blocks passes on a file in the format pcapng, and refuses a block with an excessive length.
+// gopacket's reader believes every length, and would reserve that much memory.
 type blocks struct {
 	in   *bufio.Reader
 	left int // of the present block

@@ -11,6 +11,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file builds TCP frames from the bytes of a captured connection, so that run.go can give them
+// to the engine of package compare. The peer is the connection's other end, usually a client.
+
 // firstSeq is the sequence number of both sides' SYN.
 const firstSeq = 1000
 

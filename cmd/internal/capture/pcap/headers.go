@@ -7,14 +7,17 @@ import (
 	"github.com/google/gopacket/layers"
 )
 
+// This file prepares captured packets for gopacket's assembler, which puts TCP segments in order.
+// It finds the decoder for each link type, and shifts the sequence numbers.
+
 func init() {
 	// Before IEEE 802.1ad gave a number to the outer one of two VLAN tags, switches used this one.
 	layers.EthernetTypeMetadata[0x9100] = layers.EthernetTypeMetadata[layers.EthernetTypeQinQ]
 }
 
 // Packets of tcpdump -i any have a header that gopacket does not know: the protocol, and 18 bytes
-// of which nothing is needed. Its number is 276. gopacket's have 8 bits, and no other number ends
-// on these.
+// of which nothing is needed. Its number is 276. gopacket's link types have only 8 bits, and no
+// other link type has the same low 8 bits.
 const (
 	sll2     = layers.LinkType(276 & 0xff)
 	sll2Size = 20
@@ -23,7 +26,7 @@ const (
 // nflog is the link type of tcpdump -i nflog.
 const nflog = layers.LinkType(239)
 
-// take is the packet behind its first header, and what takes it apart. That is nil for a link
+// take returns the decoder for a packet, and the bytes to give it. The decoder is nil for a link
 // type that colod cannot read.
 func take(data []byte, lt layers.LinkType) (gopacket.Decoder, []byte) {
 	switch {
@@ -63,8 +66,8 @@ func findLoggedPacket(data []byte) []byte {
 // way is one direction of a connection.
 type way struct{ network, transport gopacket.Flow }
 
-// first is where sequence numbers begin for the assembler. It loses a byte where they start again
-// from 0, and so many captured ones do not get there.
+// first is where sequence numbers begin for the assembler. The assembler loses a byte where the
+// numbers wrap around to 0, and a connection that begins here ends before that.
 const first = 1 << 31
 
 // numbers has the sequence numbers of each way begin at first.

@@ -2,6 +2,10 @@ package pcap
 
 import "net/netip"
 
+// This file pairs each connection in the primary's capture (a) with its counterpart in the
+// secondary's (b), and cuts both into turns of request and response. The peer is the end of a
+// connection that is not the VM. File and Conn are in read.go.
+
 // vmOf finds the machine that a capture was made of: the address that most connections have, as
 // a server if they all have both. The zero address says that there is no connection.
 func vmOf(f *File) netip.Addr {
@@ -61,9 +65,9 @@ func (t *twin) size() int64 {
 	return int64(t.a.sides[vm].size)
 }
 
-// match finds the counterparts: for each connection the first one left of the same service whose
-// peer sent the same, else the first one left whose peer began with the same bytes, else the first
-// one left.
+// match finds the counterparts. Each connection gets the first unmatched connection of the same
+// service. match prefers one whose peer sent the same bytes, and then one whose peer began with the
+// same bytes.
 func match(a, b *File, vmA, vmB netip.Addr) (twins []twin, onlyA, onlyB int) {
 	left := pool{waiting: map[trait][]*Conn{}, taken: map[*Conn]bool{}}
 	for _, c := range b.Conns {
@@ -100,10 +104,10 @@ func match(a, b *File, vmA, vmB netip.Addr) (twins []twin, onlyA, onlyB int) {
 type likeness uint8
 
 const (
-	likeAll   likeness = iota
-	likeBegin          // the first bytes
-	likeService
-	likenesses
+	likeAll     likeness = iota // all bytes
+	likeBegin                   // the first bytes
+	likeService                 // only the service
+	likenesses                  // the number of likenesses
 )
 
 // trait is what connections of a likeness have in common; sum is over the bytes.

@@ -8,6 +8,8 @@ import (
 	"colod/cmd/internal/capture"
 )
 
+// This file reports to colod, which has started this program, how far a long comparison is.
+
 // shown is a reader that shows how far it is in a file.
 type shown struct {
 	in       io.Reader
@@ -23,7 +25,8 @@ func (s *shown) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Who waits for less than quiet needs no progress. Later it is told at most once in pace.
+// quiet is the time before the first report of progress, and pace the least time between two
+// reports.
 const (
 	quiet = time.Second
 	pace  = 200 * time.Millisecond

@@ -15,6 +15,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file runs each twin, which is a connection with its counterpart in the other capture
+// (match.go), through the comparison of package compare. The peer is the end of a connection that
+// is not the VM. A turn is what the peer sent, with the responses of both machines.
+
 // Compare says what would diverge if the two machines were copies of one VM. It calls show for
 // each connection, and found for each divergence.
 func Compare(a, b *File, opt capture.Options, show func(capture.Progress), found func(*report.Report)) (*capture.Result, error) {
@@ -194,7 +198,8 @@ func differentLines(a, b []byte, at int) []string {
 	return out
 }
 
-// lab is an engine and a describer with nothing between them, for one connection.
+// lab simulates both hosts for one connection. It joins the two halves of package compare directly:
+// the engine of the primary's host, and the describer of the secondary's.
 type lab struct {
 	maker
 	e         *compare.Engine

@@ -18,7 +18,8 @@ import (
 	"colod/compare/report"
 )
 
-// Serve does what in asks for, and writes the answer to out.
+// Serve is the work of colod-capture. It reads one request of colod from in, compares two captures
+// or converts a recording, and writes the answers to out.
 func Serve(in io.Reader, out io.Writer) error {
 	var req capture.Request
 	if err := json.NewDecoder(in).Decode(&req); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// packing is a way to compress files: its first bytes, and what reads it. Without a reader, the
-// command unpacks.
+// packing is a way to compress files: its first bytes, and what reads it. If there is no reader,
+// tool is the command with which the user must unpack the file.
 type packing struct {
 	magic  string
 	reader func(io.Reader) (io.Reader, error)

@@ -19,8 +19,8 @@ type use struct {
 }
 
 // uses tells connections apart that follow each other between the same ends: load generators and
-// health checks take a port again. The assembler takes all that has the same addresses for one
-// connection.
+// health checks take a port again. gopacket's assembler, which puts TCP segments in order, takes
+// all that has the same addresses for one connection.
 type uses map[ends]use
 
 // flow names the connection of a segment for the assembler. packet is the segment's number in the

@@ -15,7 +15,8 @@ import (
 	"colod/internal/util/termsafe"
 )
 
-// screen renders the view as text. It does no I/O.
+// screen renders the view of colod top as text. It does no I/O, and top.go gives it the result of
+// each poll. A point is a VM's activity in one interval, and becomes one column of a graph.
 type screen struct {
 	width, height  int // columns and lines; height 0: as many as it takes
 	color, unicode bool

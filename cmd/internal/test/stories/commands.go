@@ -18,6 +18,10 @@ import (
 	"colod/internal/util/sparse"
 )
 
+// This file plays those steps of a story (doc.go) that are commands of colod. The player is in
+// play.go. A marker is a text that the VM has saved on a disk, and excusing it permits its loss
+// (oracle.go).
+
 // commandLimit is when a person gives up waiting for a command. What it has begun may go on.
 const commandLimit = 15 * time.Second
 
@@ -29,7 +33,8 @@ type commands struct {
 
 func isRefusal(err error) bool { return err != nil && !errors.Is(err, context.DeadlineExceeded) }
 
-// typeCommand plays a step such as "start b", and keeps the ledger of what the person has decided.
+// typeCommand plays a step such as "start b", and records what the person has decided to give up. A
+// hasty step does not wait for the command.
 func (p *player) typeCommand(w []string, hasty bool) bool {
 	command, host, argument := w[0], w[1], w[len(w)-1]
 	if p.off[host] {

@@ -14,7 +14,9 @@ import (
 	"colod/internal/test/must"
 )
 
-// This file has the steps that back up, restore and damage a machine's files.
+// This file has the steps that back up, restore and damage a machine's files. A machine is a host
+// or the witness. A note is a file in a host's state_dir, or a file of the witness. A marker is a
+// text that the VM has saved on a disk, and must not lose (oracle.go).
 
 const firstImage = "disk.raw"
 

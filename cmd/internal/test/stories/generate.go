@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// This file generates random stories (doc.go) from phrases, which are short patterns of steps. A
+// marker is a text that the story's VM saves on its disks, and must not lose. A note is a file in a
+// host's state_dir.
+
 // Story is steps, separated by semicolons, and what must hold after them.
 type Story struct {
 	Steps  string

@@ -14,7 +14,8 @@ import (
 )
 
 // This file keeps track of the markers that the VM has confirmed, and judges whether a story has
-// lost one.
+// lost one. A marker is a text that the VM saves on a disk. It is owed once the VM has confirmed
+// the write, and excused if the story or a person's decision has given it up.
 
 // A marker is its prefix, its number and the number of its disk. No write replaces an earlier
 // marker, so all of them are owed: after a start from an old image, the newest one alone would

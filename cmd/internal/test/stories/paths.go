@@ -12,7 +12,8 @@ import (
 )
 
 // The steps here let the path of a host's first image lead to other bytes. Each begins with a
-// protected VM, so that the other host has all markers.
+// protected VM, so that the other host has all markers, which are the texts that the VM has saved
+// on its disks. doc.go describes the steps.
 
 // Paths is a Site whose first disk has no file system, so that a story may write to it.
 type Paths interface {

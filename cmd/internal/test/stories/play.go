@@ -11,6 +11,10 @@ import (
 	"time"
 )
 
+// This file plays a story, which is a line of steps such as "write; cut b; on b". doc.go describes
+// the steps. The story runs on a Site (site.go) of two hosts and a witness, and oracle.go judges
+// whether the VM has lost data.
+
 const (
 	// patience bounds a wait for a condition. It is longer than colod's longest pause between two
 	// attempts.

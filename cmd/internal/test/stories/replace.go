@@ -17,6 +17,9 @@ import (
 	"colod/internal/test/must"
 )
 
+// This file plays the step replace of a story (doc.go). A marker is a text that the VM has saved on
+// a disk, and it is owed while colod must not lose it (oracle.go).
+
 // removalLimit is when a person gives up on colod host remove, which retries a refusal for longer.
 const removalLimit = 6 * time.Second
 

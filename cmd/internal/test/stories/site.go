@@ -12,6 +12,10 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file defines the machines on which a story (doc.go) is played, and reads their status for
+// the player (play.go). A marker is a text that the VM saves on a disk, so that a loss of data
+// shows.
+
 // Witness is the name of the witness among the machines.
 const Witness = "w"
 
