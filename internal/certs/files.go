@@ -44,8 +44,8 @@ func Open(ca, cert, key string) (*Files, error) { return open(ca, cert, key, "",
 // then returns what is wrong with them.
 func OpenKept(ca, cert, key, kept string) (*Files, error) { return open(ca, cert, key, kept, nil) }
 
-// Await is OpenKept for files without which the program is of use, too. Until they can be used,
-// nobody is trusted and nothing is shown.
+// Await is OpenKept for a program that can start without the files. Until they can be used, no
+// authority is trusted and no certificate is presented.
 func Await(ca, cert, key, kept string) *Files {
 	f := &Files{ca: ca, cert: cert, key: key, kept: kept}
 	if _, err := f.Reload(); err != nil && !f.recall() {
@@ -101,8 +101,8 @@ func (f *Files) Reload() (changed bool, err error) {
 }
 
 // keep writes the files' content where recall finds it. It holds the key, so only colod's user may
-// read it. An error is none here: the files themselves are good, and a state_dir that cannot be
-// written is reported as such.
+// read it. keep ignores errors, because the files themselves are good, and a state_dir that cannot
+// be written is reported as such.
 func (f *Files) keep(held [3][]byte) {
 	if f.kept == "" {
 		return

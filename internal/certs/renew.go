@@ -16,6 +16,8 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file renews certificates and authorities without changing their keys.
+
 // Signed reports whether the authority has issued c, whatever the time is.
 func (a *Authority) Signed(c *x509.Certificate) bool {
 	return !c.IsCA && c.CheckSignatureFrom(a.Cert) == nil

@@ -1,5 +1,8 @@
 package certs
 
+// This file names the keys in the witness's etcd through which hosts ask each other to renew their
+// certificates, or to replace the authorities. cmd/internal/admin/renewal does that work.
+
 // RenewalAsked is the value of a host's [RenewalKey] while another host waits for it to renew its
 // certificates. The host replaces it by its answer.
 const RenewalAsked = "asked"

@@ -2,12 +2,16 @@ package frame
 
 import "encoding/binary"
 
+// This file cuts a part out of a TCP frame without copying its payload. A partial checksum covers
+// only the pseudo-header, and the kernel or the network card completes it. Parsed (frame.go) has
+// the offsets of the frame's headers.
+
 // Cut writes to dst the headers of a TCP frame that carries the payload bytes [from, to) of buf,
-// counted from its first payload byte, and returns their length: Head is dst[:n], the payload stays
-// in buf[p.Payload+from : p.Payload+to]. Lengths, sequence number and segmentation fields are those
-// of the part; FIN and PSH stay only on a part that ends the payload, CWR only on one that starts
-// it. The checksum becomes a partial one: no payload byte is read. Urgent data ends where it did.
-// buf and p are not changed.
+// counted from its first payload byte, and returns their length: the headers are dst[:n], and the
+// payload stays in buf[p.Payload+from : p.Payload+to]. Lengths, sequence number and segmentation
+// fields are those of the part; FIN and PSH stay only on a part that ends the payload, CWR only on
+// one that starts it. The checksum becomes a partial one: no payload byte is read. Urgent data ends
+// where it did. buf and p are not changed.
 //
 // dst needs p.Payload bytes, at most MaxHead. 0 <= from <= to <= p.Len() is the caller's duty.
 func (p *Parsed) Cut(dst, buf []byte, from, to int) int {

@@ -2,6 +2,9 @@ package frame
 
 import "encoding/binary"
 
+// This file builds frames that colod sends in a VM's name: TCP acknowledgements without data, and
+// announcements of the VM's address.
+
 // Template makes pure acknowledgements of one TCP flow from the Ethernet and IP headers of one of
 // its frames. The zero Template is empty.
 type Template struct {

@@ -2,6 +2,9 @@ package frame
 
 import "encoding/binary"
 
+// This file builds the queries that make a VM report its multicast groups. As in the RFCs, a host
+// here is any machine that receives such a query, and a querier is one that sends it.
+
 // querier is the MAC address that the queries below come from: a locally administered one that
 // nobody has.
 const querier = "\x02colod"

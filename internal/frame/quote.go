@@ -2,10 +2,13 @@ package frame
 
 import "encoding/binary"
 
+// This file finds TCP headers inside frames of other kinds: in the packet that an ICMP error
+// quotes, and in the first fragment of an IP packet.
+
 // Quoted finds the TCP segment that an ICMP or ICMPv6 error or redirect quotes, such as
-// "fragmentation needed" or "packet too big", and describes it in q: who received the error sent
-// that segment. A router may have cut the quotation short. Ports and sequence number are always
-// there (RFC 792); if the header is not whole, q has nothing else of it and Payload is L4.
+// "fragmentation needed" or "packet too big", and describes it in q: the receiver of the error has
+// sent that segment. A router may have cut the quotation short. Ports and sequence number are
+// always there (RFC 792); if the header is not whole, q has nothing else of it and Payload is L4.
 func (p *Parsed) Quoted(buf []byte, q *Parsed) bool {
 	at, end := min(p.L4+8, p.End), p.End
 	switch {

@@ -1,9 +1,10 @@
 package frame
 
-// Resets tells which resets of a client end its connection. A VM accepts only a reset with exactly
-// the sequence number that it expects next (RFC 9293 section 3.10.7.4, RFC 5961 section 3.2).
-// Anybody can send a reset with another number, and the connection then continues. The number that
-// the VM expects lies between what it has acknowledged and what the client has sent.
+// Resets tells which TCP resets (RST) of a client end its connection. A VM accepts only a reset
+// with exactly the sequence number that it expects next (RFC 9293 section 3.10.7.4, RFC 5961
+// section 3.2). Anybody can send a reset with another number, and the connection then continues.
+// The number that the VM expects lies between what it has acknowledged and what the client has
+// sent.
 //
 // As long as the VM has acknowledged nothing, as in the zero value, no reset ends the connection.
 //
@@ -42,7 +43,7 @@ func (r *Resets) Acked(ack Num) {
 }
 
 // Client notes a segment of the client. One that follows a reset shows that the client did not send
-// that.
+// that reset.
 func (r *Resets) Client(p *Parsed) {
 	switch {
 	case p.Flags&RST != 0:

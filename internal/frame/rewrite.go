@@ -52,7 +52,7 @@ func (p *Parsed) settle(buf []byte, d delta) {
 	}
 }
 
-// Header sets fields of a TCP header to given values: a set of those to change and the values.
+// Header has the values that SetHeader writes into a TCP header.
 type Header struct {
 	Seq, Ack Num
 	Window   uint16
@@ -103,8 +103,8 @@ func (p *Parsed) moveUrgent(head []byte, n int, d *delta) bool {
 // OptionMPTCP is the kind of Multipath TCP's option (RFC 8684).
 const OptionMPTCP = 30
 
-// DropOption takes the options of a kind out of the TCP frame buf: NOPs fill the room. It is for
-// those of which p tells nothing.
+// DropOption takes the options of a kind out of the TCP frame buf: NOPs fill the room. It is only
+// for options that have no field in Parsed, because p is not updated.
 func (p *Parsed) DropOption(buf []byte, kind byte) {
 	var d delta
 	for o := p.L4 + 20; o+1 < p.Payload && buf[o] != 0; {

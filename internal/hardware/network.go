@@ -23,7 +23,7 @@ func ScopeMAC(bridge string, mac net.HardwareAddr) string {
 }
 
 // ChooseSpareBridge returns the bridge of a VM on a host that the VM does not list, and that offers
-// the bridge own. A VM that was cut off stays so.
+// the bridge own. described is the bridge in the VM's settings. A VM on TestBridge stays on it.
 func ChooseSpareBridge(described, own string) string {
 	if described == TestBridge {
 		return TestBridge

@@ -2,6 +2,8 @@ package hardware
 
 import "strings"
 
+// This file has the texts and the check for hosts whose processors differ too much to run one VM.
+
 // LacksFeatures is part of the refusal of a host whose processor cannot run a VM. Other hosts look
 // for this text.
 const LacksFeatures = "its CPU lacks "

@@ -11,10 +11,11 @@ import (
 // same on all hosts.
 var addedName = lazyre.New(`-disk[0-9]+-[a-z2-7]{6}\.qcow2$`)
 
-// FindDisk returns the index among the paths now of the disk that had the index i among the paths
-// then; -1 if the VM no longer has it. Names decide where they can, because indices change when a
-// disk is removed. But other hosts may have other names for the same disks, and "" is an unknown
-// name.
+// FindDisk finds a disk of a snapshot or a backup among a VM's present disks. then has the paths of
+// the disks at that time, and now the present paths. It returns the index in now of the disk
+// then[i], or -1 if the VM no longer has it. Names decide where they can, because indices change
+// when a disk is removed. But other hosts may have other names for the same disks, and "" is an
+// unknown name.
 func FindDisk(then []string, i int, now []string) int {
 	find := func(paths []string, path string) int {
 		named := func(p string) bool { return p != "" && filepath.Base(p) == filepath.Base(path) }

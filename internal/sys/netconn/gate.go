@@ -9,9 +9,9 @@ import (
 	"sync"
 )
 
-// Gate bounds the connections whose other end has not shown who it is. When there are too many, a
-// new one takes the place of the oldest of the address that has most of them. So whoever only
-// occupies places loses them, and one who shows himself at once is let in.
+// Gate bounds the connections whose other end has not shown who it is. These are called strangers.
+// When there are too many, a new connection closes the oldest stranger of the address that has the
+// most. So a flood of idle connections cannot lock out a client that authenticates at once.
 type Gate struct {
 	most int
 

@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file slows the Go runtime's monitor thread down, so that colod answers sooner after an idle
+// moment. Spare (priority_linux.go) is how far GOMAXPROCS exceeds the number of processors.
+
 // calmEvery is how long Calm's goroutine sleeps at a time: less than what the monitor lets a
 // goroutine run for before it asks it to make room (forcePreemptNS, runtime/proc.go: 10 ms).
 const calmEvery = 9 * time.Millisecond

@@ -6,10 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file gives QEMU's worker threads precedence over virtual CPUs. A thread with the policy
+// SCHED_BATCH does not interrupt a running thread when it wakes, which would delay checkpoints and
+// disk writes.
+
 // Heirs are the threads of a process that have SCHED_BATCH as its first one has: inherited from it,
 // or chosen for all of them. There are none when the first has another policy.
 //
-// In a QEMU whose main loop was made patient (Batch) these are the threads that it makes later:
+// In a QEMU whose main loop has SCHED_BATCH (see Batch), these are the threads that it makes later:
 // those that save and load the state of a checkpoint, and those that write to disks. Linux has no
 // way to keep a thread's children from inheriting this policy: SCHED_FLAG_RESET_ON_FORK is for
 // real-time ones (sched(7)).

@@ -10,6 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file confines the calling process before it becomes another program, such as QEMU. Landlock
+// limits it to the files in its Spec (sandbox.go), and filter.go limits its system calls. The mark
+// is a value of a resource limit, from which colod later reads the State of the confinement.
+
 // Sets of Landlock's rights (landlock(7)).
 const (
 	fsVersion1 = unix.LANDLOCK_ACCESS_FS_MAKE_SYM<<1 - 1 // all rights of Landlock's first version

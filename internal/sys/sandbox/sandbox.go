@@ -23,7 +23,8 @@ import (
 	"syscall"
 )
 
-// Spec is what a program may reach. What does not exist is left out.
+// Spec is what a program may reach. These limits are called its cell. What does not exist is left
+// out.
 type Spec struct {
 	Programs []string `json:",omitempty"` // directories and files that are run and read
 	Read     []string `json:",omitempty"`

@@ -12,7 +12,7 @@ import (
 // With kernel.yama.ptrace_scope=1, only a process's ancestors may read its memory or borrow its
 // descriptors, and a restarted colod is no ancestor of its QEMUs. The process itself can lift that
 // rule, for good and across exec (Documentation/admin-guide/LSM/Yama.rst in Linux). The usual rules
-// stay: other users have no access, and neither has a program in a cell.
+// stay: other users have no access, and neither has a program that this package has confined.
 
 // allowAccess lets later processes of this user inspect the calling one.
 func allowAccess() {

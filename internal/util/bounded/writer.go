@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	lineWait = 20 * time.Millisecond
+	lineWait = 20 * time.Millisecond // Write waits so long, and then the log counts as late
 	// lateRest is how long nobody waits for a log that was late, so a slow one costs little.
 	lateRest  = 5 * time.Second
-	mostQueue = 1 << 20 // bytes
-	flushWait = 2 * time.Second
+	mostQueue = 1 << 20         // bytes that may wait; further lines are dropped
+	flushWait = 2 * time.Second // how long Flush waits for the log
 )
 
 // Writer passes lines to a log that may stop taking them. While it keeps up, a line is written when

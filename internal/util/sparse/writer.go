@@ -5,7 +5,8 @@ import (
 	"io"
 )
 
-// Writer sends a file that does not exist as one. [Receive] reads it.
+// Writer sends data in the format of [Send], for a caller that has no file with that data.
+// [Receive] reads it.
 type Writer struct{ w io.Writer }
 
 // NewWriter begins a file of this length.
@@ -13,7 +14,7 @@ func NewWriter(w io.Writer, size int64) (*Writer, error) {
 	return &Writer{w}, binary.Write(w, binary.BigEndian, uint64(size))
 }
 
-// Put sends data that lie behind all that were sent before.
+// Put sends data for the offset off, which must not be before the end of the data sent so far.
 func (s *Writer) Put(off int64, data []byte) error {
 	for len(data) > 0 {
 		n := min(len(data), maxPiece)

@@ -9,7 +9,7 @@ import (
 // This file reads how far back a list goes, as people write it: in queries of the API and on the
 // command line.
 
-// SinceForms names what Parse reads, for help texts.
+// SinceForms names what ParseSince reads, for help texts.
 const SinceForms = "a duration such as 90m or 7d, a time, yesterday, or all"
 
 const longestAgo = 100 * 365 * 24 * time.Hour
