@@ -15,12 +15,12 @@ import (
 // Action is something that the driver has to do. The driver (package driver) runs the pair machine,
 // and does all I/O for it.
 //
-// The driver takes the actions of one Step in their order. The actions on QEMU (FindQEMU, LaunchQEMU,
-// EndQEMU, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckQEMU, FreeQEMU, Copy, Trigger, Forget)
-// are carried out one after the other. So are the actions on the data path (Mute, Speak, Link,
-// Hold, HoldAll, MarkStopped, Cover, SecondaryStopped, SecondaryResumed), and the actions on the
-// witness. CutSession takes effect at once, before whatever is still under way, because it frees an
-// operation of QEMU that waits for a dead peer.
+// The driver takes the actions of one Step in their order. The actions on QEMU (FindQEMU,
+// LaunchQEMU, EndQEMU, PowerDown, PauseVM, ContVM, ResetVM, KeepCrash, CheckQEMU, FreeQEMU, Copy,
+// Trigger, Forget) are carried out one after the other. So are the actions on the data path (Mute,
+// Speak, Link, Hold, HoldAll, MarkStopped, Cover, SecondaryStopped, SecondaryResumed), and the
+// actions on the witness. CutSession takes effect at once, before whatever is still under way,
+// because it frees an operation of QEMU that waits for a dead peer.
 //
 // Every action whose comment names a result is answered by exactly one event, whatever happens.
 // That event repeats the action's Op, N or Session.

@@ -114,10 +114,10 @@ func (m *Machine) askFailover(a Ask) string {
 // askStart handles a request to start the VM, or to adopt it.
 //
 // An adoption takes a QEMU that runs the VM here without colod. It follows the steps of a start,
-// and LaunchQEMU takes that QEMU instead of launching a second one. The driver notes the QEMU before
-// it sends the request, so the next colod knows of an interrupted adoption (QEMUFound.Outside). That
-// colod continues the adoption if the ownership record names this host by then, and leaves the VM
-// alone otherwise.
+// and LaunchQEMU takes that QEMU instead of launching a second one. The driver notes the QEMU
+// before it sends the request, so the next colod knows of an interrupted adoption
+// (QEMUFound.Outside). That colod continues the adoption if the ownership record names this host by
+// then, and leaves the VM alone otherwise.
 func (m *Machine) askStart(a Ask) string {
 	if m.handover.on {
 		return hostEnds

@@ -7,6 +7,11 @@ import (
 
 // This file tells callers whether the VM is in the middle of a change that ends automatically, so
 // that they can wait for it.
+//
+// m.choice is the search for a secondary's host, and its op is not 0 while the driver chooses one
+// (chooser.go). m.owner has the newest known ownership record, whose generation grows with each
+// write. state.go explains the states, and idle.go what Idle waits for. Stopped has settled when no
+// QEMU is left and no write of the record is due (stopped.go).
 
 // After a move or a new setting, the other host needs a moment until it takes a secondary, and the
 // first attempts may fail.

@@ -3,7 +3,7 @@ package pair
 // Cause is the kind of a reason or of an error. Code decides by the cause, and the sentence beside
 // it is for people. The values are sent to other hosts and are part of the API, so none may change.
 //
-// A message with a sentence always gets a cause, if only CauseOther. Without one, a host of
+// A message with a sentence always gets a cause, if only CauseOther. Without one, a host of release
 // e72ed8ef would decide by the sentence's words. An unknown value has the effect of CauseOther.
 type Cause string
 
@@ -11,9 +11,10 @@ type Cause string
 const (
 	// CauseOther is every cause on which no decision depends.
 	CauseOther Cause = "other"
-	// CauseSlowPart says that a part of the secondary's host still answers, but slowly.
+	// CauseSlowPart says that a part of the secondary's host, such as its disk, still answers, but
+	// slowly.
 	CauseSlowPart Cause = "slow-part"
-	// CauseDrained says that the host is drained.
+	// CauseDrained says that the host is drained: an operator is emptying it of VMs.
 	CauseDrained Cause = "drained"
 	// CauseMustKeepImage says that a host runs no secondary, because it may not overwrite an image
 	// and cannot keep that image either. An operator has to decide.
@@ -47,5 +48,6 @@ func (m *Machine) Cause() Cause {
 	return CauseOther
 }
 
-// replaceReason gives the present state another reason, which names no refused image.
+// replaceReason gives the present state another reason, and forgets that the previous reason was a
+// refusal with CauseMustKeepImage.
 func (m *Machine) replaceReason(reason string) { m.reason, m.syncing.isImageRefused = reason, false }

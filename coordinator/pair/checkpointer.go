@@ -2,7 +2,9 @@ package pair
 
 import "time"
 
-// checkpointer schedules and starts the primary's checkpoints.
+// checkpointer schedules and starts the primary's checkpoints. checkpoint.go handles the events of
+// a checkpoint under way, and cadence.go times the periodic ones. out collects the pair machine's
+// actions, and clock has its timers.
 type checkpointer struct {
 	cfg   *Config
 	out   *outbox

@@ -5,7 +5,10 @@ import (
 	"time"
 )
 
-// chooser tracks the search for a secondary, and the failures that delay the next attempt.
+// chooser tracks the search for a secondary, and the failures that delay the next attempt. The
+// driver picks the host, as its answer to the action Choose (choice.go). A host is sick if its disk
+// or processor is so slow that the VM waits for it (sick.go). Silent and slow secondaries are
+// forgotten after restartMemory (machine.go).
 type chooser struct {
 	cfg   *Config
 	out   *outbox
@@ -83,7 +86,8 @@ func (c *chooser) forgive(host string) {
 }
 
 // backoff returns the wait before the next attempt to protect the VM, which doubles with each
-// failure. how is the way in which this host became the only primary.
+// failure. how is the way in which this host became the only primary: TakeOver if it was the
+// secondary, and Released if it was the primary and has lost its secondary.
 func (c *chooser) backoff(how How) time.Duration {
 	isUntried := func(host string) bool { return !slices.Contains(c.failed, host) }
 	// A slow secondary is left out for its whole rest, unless another host is ready to be tried.

@@ -52,8 +52,8 @@ func (k CrashKind) String() string {
 const (
 	crashWait   = 2 * time.Second // how long to wait for the other copy to crash too
 	dumpWait    = time.Hour       // how long a dump may take; then the VM is reset anyway
-	crashMemory = time.Hour
-	maxReboots  = 3 // within crashMemory; more crashes mean a fault that no reboot fixes
+	crashMemory = time.Hour       // how long a reboot after a crash is counted
+	maxReboots  = 3               // within crashMemory; more crashes mean a fault that no reboot fixes
 )
 
 const reasonCrash = "the secondary has crashed"

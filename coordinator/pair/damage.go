@@ -1,11 +1,14 @@
 package pair
 
-// A comparison may find that the images of two hosts differ. It cannot tell which are damaged, but
-// the VM has been reading the primary's. On the other images it could silently read other bytes
-// than before, so only an operator moves it there. If the primary is lost, the secondary keeps its
-// copy and waits for that choice. The VM is then out of service, as an unprotected VM would be.
+// This file handles disks that differ between the two hosts. A comparison of the disks may find
+// that the images of two hosts differ. It cannot tell which are damaged, but the VM has been
+// reading the primary's. On the other images it could silently read other bytes than before, so
+// only an operator moves it there. If the primary is lost, the secondary keeps its copy and waits
+// for that choice. The VM is then out of service, as an unprotected VM would be.
 //
 // m.damage.Host is the host whose images the VM did not run on when the difference was found.
+// m.owner.Record is the ownership record. To claim is to try to win that record for a takeover
+// (claiming.go). m.secondary.heldTakeover is the reason of a takeover that waits (secondary.go).
 
 // explainDamage returns why the VM should not be moved to a host: that host's disks differ from the
 // primary's. It returns "" if no difference is known.

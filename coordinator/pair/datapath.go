@@ -1,6 +1,7 @@
 package pair
 
-// dataPath tracks whether the VM's output can leave this host.
+// dataPath tracks whether the VM's output can leave this host. It emits the actions Mute and Speak
+// for the real data path (package proxy), and their results repeat the operation's number.
 type dataPath struct {
 	out *outbox
 
@@ -16,7 +17,8 @@ func (p *dataPath) block(letGo bool) {
 	p.out.emit(Mute{Op: p.muting, LetGo: letGo})
 }
 
-// open lets the VM's output reach clients without a secondary.
+// open lets the VM's output reach clients without a secondary. h says what becomes of held output:
+// Released is for a former primary, and TakeOver for a former secondary (action.go).
 func (p *dataPath) open(h How) {
 	p.opening = p.out.newOp()
 	p.muted = false

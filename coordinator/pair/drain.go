@@ -1,6 +1,8 @@
 package pair
 
 // draining handles a host that is drained, which means that it is emptied of VMs for maintenance.
+// An Ask is an operator's request, and its field from is set if another host has passed it on.
+// m.partner is the host of the other copy. toFenced ends the QEMU here (fenced.go).
 type draining struct {
 	m  *Machine
 	on bool

@@ -182,8 +182,8 @@ func (o Outcome) String() string {
 	return "invalid"
 }
 
-// Events of QEMU. The field VM identifies the QEMU process: it is the Op number of the action that
-// launched or found the process. So late events of an earlier QEMU can be recognised.
+// Events of QEMU. The field QEMU identifies the QEMU process: it is the Op number of the action
+// that launched or found the process. So late events of an earlier QEMU can be recognised.
 type (
 	// QEMUFound is the result of FindQEMU.
 	QEMUFound struct {

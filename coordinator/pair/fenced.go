@@ -4,6 +4,9 @@ package pair
 // ownership record names another host. This host blocks the VM's output, ends its own QEMU, and
 // then goes to Ready or Stopped. The command that fences another host is a different thing (see
 // claiming.go).
+//
+// To mute is to block the VM's output. A secondary that ends here also gives a waiver, its promise
+// not to take over (waived.go). cutSession closes the connections to the other copy.
 
 // fencing is the data of the state Fenced. gone is true once QEMU has ended.
 type fencing struct {

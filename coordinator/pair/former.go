@@ -6,6 +6,10 @@ import "fmt"
 // an empty one while colod is stopped. The hosts then still have their notes of the old record.
 // Without those notes, the first host would take the VM for a new one, and start it even if it was
 // shut down or deleted on purpose.
+//
+// The former record is the replaced witness's record, as a host has saved it. In a host's status,
+// Former is the generation of that record, which grows with each write, and Witness is the identity
+// of the witness that the host uses now (message.go).
 
 // restoreFormerRecord handles a missing record while no host is known to have a QEMU for the VM.
 // The host with the newest note writes that record back. It waits for all other hosts first,

@@ -28,9 +28,9 @@ type handover struct {
 	until time.Duration // until when a copy of the VM to another host is waited for
 	grace time.Duration // how long the VM may take to shut itself down
 	next  time.Duration // when to try again what was refused
-	// stuck is since when the state has been neither Unprotected nor Syncing; 0 while it is one of them.
-	// In the other states no copy has to be made first, so a long stay means that the other host or
-	// the witness does not respond as it should.
+	// stuck is since when the state has been neither Unprotected nor Syncing; 0 while it is one of
+	// them. In the other states no copy has to be made first, so a long stay means that the other
+	// host or the witness does not respond as it should.
 	stuck  time.Duration
 	copies int  // attempts to protect the VM
 	down   bool // the VM is shutting itself down

@@ -2,7 +2,9 @@ package pair
 
 // startHold holds the objections of the rest of colod to a start of the VM from its disks. The
 // driver renews them before each result of a read of the ownership record. A takeover by a running
-// copy ignores them.
+// copy ignores them. To hold means here to delay a start, and has nothing to do with held output.
+// An Ask is a request (event.go). Its Wished marks a step of a stored restart (wish.go), and its
+// step marks one of an operator's choice of disks (selection.go).
 type startHold struct {
 	settings  string // why the VM's settings may be wrong; only --force overrules it
 	overruled bool   // an operator has started the VM with --force despite settings

@@ -7,6 +7,10 @@ import "colod/coordinator/witness"
 // serves clients. If the new primary is lost in that moment, nobody can tell whether it has sent
 // clients anything. So the old primary's QEMU is kept, paused, until the new primary reports that
 // it serves clients, or the record changes. If neither happens, an operator decides.
+//
+// A mark in the record's reason names the host that has handed the VM over (HandedOverBy). To claim
+// is to try to write this host alone into the record (claiming.go). In Fenced, this host ends its
+// own QEMU. In Idle it has no role, and waits.
 
 // hasHandedOverQEMU reports whether the local QEMU holds a VM that this host has handed over.
 func (m *Machine) hasHandedOverQEMU() bool {

@@ -2,7 +2,9 @@ package pair
 
 import "time"
 
-// localQEMU tracks the QEMU process that runs the VM's copy on this host.
+// localQEMU tracks the QEMU process that runs the VM's copy on this host. An operation is an action
+// for the driver, with a number that its result repeats (outbox.go). To free QEMU is to make it
+// leave COLO, so that it runs without the other copy.
 type localQEMU struct {
 	out   *outbox
 	clock *clock
@@ -23,7 +25,7 @@ type localQEMU struct {
 	migrating    bool // another program is migrating the VM
 	migratedAway bool // another program migrated the VM; this QEMU is the leftover source
 
-	// the VM has powered off and may still be reset; the field VM is 0 if not
+	// the VM has powered off and may still be reset; the field QEMU is 0 if not
 	poweredOff  VMShutdown
 	slow        slowness      // the failed attempts to make QEMU leave COLO
 	slowAt      time.Duration // when QEMU was last reported not to answer

@@ -18,8 +18,9 @@ import (
 // Armed. The record is the ownership record, and its generation grows with each write. To claim the
 // record is to try to write the own host into it as the only one.
 //
-// A Cause is the kind of a reason, by which code decides (cause.go). A spare is a host that may
-// run a secondary although the VM does not list it.
+// A Cause is the kind of a reason, by which code decides (cause.go). A spare is a host that may run
+// a secondary although the VM does not list it. e72ed8ef is an older release of colod that another
+// host may still run.
 
 // Message is what the pair machines of a VM's hosts send to each other. A lost message is repeated,
 // or the ownership record makes it unnecessary. No message makes a host the primary: only the
@@ -100,15 +101,15 @@ type (
 	}
 	// Prepare asks a ready host to start a secondary.
 	//
-	// Fingerprint is a fingerprint of the hardware that the VM sees. Secret is the session's secret. The
+	// Fingerprint identifies the hardware that the VM sees. Secret is the session's secret. The
 	// primary's driver fills in Secret and the description of the running VM, which follows.
 	//
 	// NoTunnels says that the VM's network card offers no segmentation of tunnels. Machine is the
 	// versioned machine type that the VM runs on. CDROMs are the sizes of its CD images in bytes, 0
 	// for unknown sizes. Variables is the size of its UEFI variables, 0 for a VM without them.
-	// Disks are the present sizes of its disks. If these differ from the configuration, FingerprintNow is
-	// the fingerprint with the present sizes. CPU is the model with the flags that QEMU was
-	// launched with, and Accel is kvm or tcg.
+	// Disks are the present sizes of its disks. If these differ from the configuration,
+	// FingerprintNow is the fingerprint with the present sizes. CPU is the model with the flags
+	// that QEMU was launched with, and Accel is kvm or tcg.
 	//
 	// Doubtful says that an operator had the VM started from disks that may not be the newest, or
 	// that the receiver's disks are damaged. The receiver then keeps its old images until the copy

@@ -9,7 +9,8 @@ import (
 
 // namesakes handles two machines that have the same host name, as when a host was replaced and the
 // old machine is switched on again. Package identity detects that case, and this handler acts on
-// it.
+// it. It does so by a mark in the ownership record, which names the run of colod that wrote the
+// record. toFenced ends the QEMU here (fenced.go).
 type namesakes struct{ m *Machine }
 
 // yield ends the QEMU here, or the attempt to start one, if the ownership record means another

@@ -5,7 +5,8 @@ import "time"
 // network tracks whether clients can reach the VM on this host. If they reach it better on the
 // secondary's host, the primary begins a switchover. A loss counts after Config.NetworkLoss, and a
 // recovery only after the longer Config.NetworkBack, so that a flapping link does not move the VM
-// back and forth.
+// back and forth. m.planner carries the switchover out (planned.go), and m.partner is the
+// secondary's host.
 type network struct {
 	known bool   // the driver has reported at least once
 	lost  int    // network cards that no client reaches here, as reported to the other hosts

@@ -10,13 +10,13 @@ import (
 	"colod/coordinator/witness"
 )
 
-// A stranger is a host that uses another witness. A rival is a stranger that runs the VM or may
-// start it (stranger.go). A generation is the number of an ownership record, which grows with each
-// write.
+// This file stores what the pair machine knows about each other host. A stranger is a host that
+// uses another witness. A rival is a stranger that runs the VM or may start it (stranger.go). A
+// generation is the number of an ownership record, which grows with each write.
 //
 // Terms and names from other files:
-//   - A Status is what another host reports of itself (message.go). Its HasQEMU says that a QEMU runs
-//     there, Witness names its witness, and Identity is the history of its disks.
+//   - A Status is what another host reports of itself (message.go). Its HasQEMU says that a QEMU
+//     runs there, Witness names its witness, and Identity is the history of its disks.
 //   - A host in Ready has no copy, and could run a secondary. In Claiming and Promoting, a host
 //     is still becoming the primary.
 //   - cfg.Identity compares the histories of the hosts' disks (package identity).

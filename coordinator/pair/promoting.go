@@ -1,7 +1,8 @@
 package pair
 
 // This file handles Promoting, in which a host that may run the VM alone makes it serve clients.
-// The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters Unprotected.
+// The host launches QEMU or frees the running QEMU from COLO, opens the data path, and enters
+// Unprotected.
 //
 // To free QEMU is to make it leave COLO. To open the data path is to let the VM's output reach
 // clients without comparison.

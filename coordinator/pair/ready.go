@@ -8,8 +8,8 @@ import "colod/coordinator/pair/internal/coldstart"
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a
 //     write is in flight, and WitnessDown says that the witness does not answer.
-//   - Prepare is the request for a secondary. Its Fingerprint is a fingerprint of the VM's hardware, and
-//     its Generation the version of the record that the sender knows.
+//   - Prepare is the request for a secondary. Its Fingerprint identifies the VM's hardware, and its
+//     Generation is the version of the record that the sender knows.
 //   - m.cfg.First says that this host is the first in the VM's list, and writes the first record.
 //   - m.handover.on says that this host is shutting down (handover.go).
 //   - A drained host (m.drain.on) refuses secondaries and planned moves, because an operator is

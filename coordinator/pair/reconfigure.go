@@ -19,7 +19,7 @@ func (ev Reconfigured) applyTo(c *Config) {
 }
 
 // relistPeers takes the VM's new list of hosts. A host that has left the list stays known while it
-// is connected, or has a part in the VM.
+// is connected, or runs a copy of the VM according to the session or the ownership record.
 func (m *Machine) relistPeers(ev Reconfigured) {
 	if ev.Self == "" {
 		return

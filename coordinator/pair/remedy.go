@@ -7,6 +7,9 @@ import (
 	"colod/coordinator/witness"
 )
 
+// This file has what a protected primary does about a fault: it drops its secondary, or offers it a
+// takeover.
+//
 // To drop the secondary is to write the ownership record without it. If the witness does not
 // answer, the primary asks for a waiver instead: the secondary ends its copy, and promises not to
 // take over (waived.go).

@@ -7,7 +7,8 @@ import (
 	"colod/coordinator/pair/internal/ownership"
 )
 
-// A request's field from names the host that has forwarded it here, and its field to names the host
+// This file keeps operators' requests until they are answered, and passes them on to other hosts. A
+// request's field from names the host that has forwarded it here, and its field to names the host
 // to which this host has passed it on. Both are "" for a request that is made and handled here. An
 // answer of "" means success.
 //

@@ -86,9 +86,9 @@ type Transition struct {
 // Transitions lists all legal moves; Machine.become reports any other as a fault. A case that
 // begins with (primary) or (secondary) applies only to the host with that role.
 //
-// Output reaches clients without comparison only in Promoting and Unprotected, and on the primary in
-// Syncing. The record then names this host, and no secondary or one that has left for good. The one
-// exception is OpForce, which does not wait for the record.
+// Output reaches clients without comparison only in Promoting and Unprotected, and on the primary
+// in Syncing. The record then names this host, and no secondary or one that has left for good. The
+// one exception is OpForce, which does not wait for the record.
 var Transitions = []Transition{
 	{Idle, Ready, "the record names the other host as primary, or there is none and this host is not the VM's first host"},
 	{Idle, Promoting, "the record names this host and no secondary: colod adopts the QEMU that runs here, or starts one"},

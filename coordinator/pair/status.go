@@ -3,7 +3,9 @@ package pair
 import "strings"
 
 // This file builds the Status that this host sends to the other hosts, and sends it when it
-// changes. The reason is the sentence that explains the present state to people.
+// changes. The reason is the sentence that explains the present state to people. message.go
+// explains the fields of Status. cfg.Identity keeps the history of the disks here (package
+// identity), and m.disks judges whether the VM may boot from them (package coldstart).
 
 // clip shortens a reason to the length that a message may carry. The result is valid UTF-8, because
 // JSON replaces each invalid byte with three bytes, and the other host would refuse the message.

@@ -5,7 +5,8 @@ import "time"
 // Hosts that use different witnesses could each win an ownership record of their own, and both
 // become the primary. So hosts report to each other which witness they use. A host with another
 // witness is a stranger, and this host does not work with it. A VM that already runs continues, but
-// is not started a second time.
+// is not started a second time. A host's status has the identity of its witness, and the generation
+// of its ownership record, which is 0 without a record (message.go).
 
 // isStranger reports whether the named host is known to use another witness than this host.
 func (ps *peerSet) isStranger(name string) bool {

@@ -2,7 +2,8 @@ package pair
 
 import "colod/coordinator/pair/internal/ownership"
 
-// This file handles the state Switching.
+// This file handles the state Switching, in which the primary's host waits for a takeover that it
+// has asked for.
 //
 // Terms and names from other files:
 //   - m.owner has the newest known ownership record (package ownership). SwapOp is not 0 while a

@@ -7,7 +7,7 @@ import (
 
 // timer names one of the pair machine's deadlines. The machine has no clock of its own, so a timer
 // expires when a Tick brings a time at or after its deadline. A change of state stops all timers
-// but those in lasting.
+// but those in lasting. "The record" is the ownership record.
 type timer uint8
 
 const (

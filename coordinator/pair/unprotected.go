@@ -2,8 +2,8 @@ package pair
 
 import "time"
 
-// This file handles Unprotected, in which the VM runs unprotected on this host. The host polls the
-// ownership record, tries to protect the VM again, and restarts a QEMU that dies.
+// This file handles Unprotected, in which the VM runs on this host without a secondary. The host
+// polls the ownership record, tries to protect the VM again, and restarts a QEMU that dies.
 //
 // Terms and names from other files:
 //   - To protect the VM is to copy it to a secondary, which is also called a synchronisation
@@ -117,8 +117,8 @@ func (m *Machine) protectAgain() {
 	}
 }
 
-// awaitsFormerPrimary reports whether a host may still be ending its QEMU after a takeover. A choice
-// without that host would fail, or would take a host to which all disks must be copied.
+// awaitsFormerPrimary reports whether a host may still be ending its QEMU after a takeover. A
+// choice without that host would fail, or would take a host to which all disks must be copied.
 func (m *Machine) awaitsFormerPrimary() bool {
 	return m.promoting.how == TakeOver && m.clock.now-m.unprotectedAt < m.cfg.SettleWait && !m.choice.areAllReady()
 }

@@ -7,10 +7,13 @@ package pair
 // although the witness does not answer. docs/dev/arbitration.md has the whole argument.
 //
 // A waiver holds for one session. The next session begins only after the record has been won,
-// because a host that runs a secondary may claim a record that names it.
+// because a host that runs a secondary may claim a record that names it. A session is one copy of
+// the VM to a secondary, and the protection that follows. To claim is to try to write the own host
+// into the record as the only one.
 //
 // The heir's note is the secondary's stored note that its disks are current. It would allow that
 // host to start the VM from its disks, so it is deleted before the waiver is given.
+// saveDisksCurrent(0) deletes it, and m.disks.SaveOp is not 0 meanwhile (coldstart.go).
 
 // waiver is the last session that has ended here as a secondary, without a claim.
 type waiver struct {

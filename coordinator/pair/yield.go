@@ -9,6 +9,9 @@ import (
 // confirmed. That stays true after one host has won the record, until output leaves that host. So a
 // winner that cannot launch QEMU, and has released no output, yields: it writes the other host into
 // the record as the primary.
+//
+// A claim is the attempt to win the record (claiming.go), and the winner launches QEMU in the state
+// Promoting (promoting.go). The record's generation grows by one with each write.
 
 // yieldAfter is the number of failed launches in a row after which the winner yields. It is more
 // than one, because the roster may undo the settings that made the first launch fail.

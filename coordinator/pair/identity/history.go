@@ -64,8 +64,8 @@ type History struct {
 	// known of the epochs until then, so they count as ancestors.
 	Floor uint64 `json:"floor,omitempty"`
 	// Doubted is the generation of the last epoch that began with images which may have been
-	// restored to an older state. Disks with an older head may then be the better ones, although
-	// they are ancestors.
+	// restored to an older state. Disks whose newest epoch is older may then be the better ones,
+	// although they are ancestors.
 	Doubted uint64 `json:"doubted,omitempty"`
 
 	Holders []Holder `json:"hosts,omitempty"`

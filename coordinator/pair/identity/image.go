@@ -5,6 +5,11 @@ import (
 	"slices"
 )
 
+// This file has the record that a host keeps of each of its images. An epoch is here a period in
+// which one host wrote the VM's disks, alone or with one secondary. Its generation is the number of
+// the ownership record in which it began. A host's history lists the epochs whose writes its disks
+// have, and Head is the newest one (history.go).
+
 // Image is a host's record of one image of the VM's disks. The image has the writes of the epochs
 // in the host's history up to Epoch, except those in Gaps.
 type Image struct {
@@ -69,7 +74,7 @@ type Images struct {
 	Unusable bool    `json:"unusable,omitempty"` // the VM cannot simply be started from them
 	// the host whose images a comparison has found damaged
 	Damaged string `json:"damaged,omitempty"`
-	// Crosschecks is always set. Without it, a host of e72ed8ef would not prove an image by
+	// Crosschecks is always set. Without it, a host of release e72ed8ef would not prove an image by
 	// comparing its content with the sender's.
 	Crosschecks bool `json:"crosschecks,omitempty"`
 }

@@ -7,6 +7,20 @@ import (
 
 // This file compares two hosts' reports of their images, and decides which host has the better
 // ones.
+//
+// An epoch is here a period in which one host wrote the VM's disks, alone or with one secondary.
+// Its generation is the number of the ownership record in which it began. A report has the host's
+// history, which lists the epochs whose writes its disks have (history.go):
+//   - Head is the newest epoch. descendsFrom(e) says that the disks have the writes of epoch e.
+//     contains(e) is also true if a person has overruled e.
+//   - a.covers(b) says that the disks of a may replace those of b, usually because a contains the
+//     head of b. A Holder is a machine with the last epoch in which it had the disks.
+//
+// A report also has a record of each image (image.go):
+//   - An image is doubted if Doubt says why the file may not be what the record describes.
+//   - Open says that colod has not seen the end of the QEMU that last had the image open.
+//   - Use is Added if the VM has never had the image on this host, and Removed if the image is no
+//     longer among the VM's disks. It is Returned if the image was removed and is back.
 
 // Side is one host with its report, which is nil if the host has not reported.
 type Side struct {

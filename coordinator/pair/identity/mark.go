@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file has the stored format of the mark, by which an ownership record names the run of colod
+// that wrote it, and the history of the primary's disks. A run is one colod process. A history
+// lists epochs, the periods in which a host wrote the VM's disks (history.go).
+
 // Record has the fields of the ownership record of package witness, so that one converts to the
 // other. It has the VM's name, and the hosts of its primary and its secondary.
 type Record struct {
@@ -16,8 +20,8 @@ type Record struct {
 }
 
 // STORED FORMAT: a mark is the JSON at the end of an ownership record's reason, after markPrefix.
-// It is no field of the record, because a host of e72ed8ef refuses a record with a field that it
-// does not know.
+// It is no field of the record, because a host of release e72ed8ef refuses a record with a field
+// that it does not know.
 const markPrefix = " #identity"
 
 // maxTail is how many epochs a mark lists.

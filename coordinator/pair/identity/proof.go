@@ -2,9 +2,20 @@ package identity
 
 import "slices"
 
+// This file proves that a copy may overwrite an image without the loss of a write.
+//
+// An epoch is here a period in which one host wrote the VM's disks, alone or with one secondary.
+// Its generation is the number of the ownership record in which it began. Terms from other files:
+//   - A Side is a host with its history, the list of epochs whose writes its disks have. Head is
+//     the newest epoch, and Floor the last generation from before the history was kept
+//     (history.go).
+//   - Unheard writes were made while the VM's output was blocked, so no client saw them. Cut says
+//     that replication had ended, and Ended that the VM was then shut down (image.go).
+//   - An image is Added if the VM has never had it on this host, and Returned if it was removed and
+//     is back. Open says that colod has not seen the end of its last QEMU (image.go).
+
 // proof decides whether the source of a copy has all writes of one image on this host. Only then
-// may the copy overwrite the image. docs/dev/identity.md has the rules, and the glossary explains
-// the words.
+// may the copy overwrite the image. docs/dev/identity.md has the rules.
 type proof struct {
 	image       Image
 	own, source Side

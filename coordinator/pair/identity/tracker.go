@@ -10,6 +10,12 @@ import (
 	"colod/internal/vmid"
 )
 
+// An epoch is here a period in which one host wrote the VM's disks, alone or with one secondary. A
+// history lists the epochs whose writes a host's disks have, and its head is the newest one
+// (history.go). The mark is the summary of that history in the ownership record's reason (mark.go).
+// Unheard writes were made while the VM's output was blocked, so no client saw them (image.go). To
+// yield is to give the VM back to the other host after a failed start (yield.go).
+
 // Options describe one run of colod for one VM.
 type Options struct {
 	VM string // the VM's name

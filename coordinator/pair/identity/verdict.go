@@ -10,6 +10,16 @@ import (
 // This file has the decisions that a Tracker draws from the histories and the ownership record:
 // whether the VM may start here, whether disks may be copied, and whether another machine uses this
 // host's name.
+//
+// Terms and names from other files:
+//   - A history lists the epochs whose writes a host's disks have, and Head is the newest one. An
+//     epoch is a period in which one host wrote the disks, alone or with one secondary. Two
+//     histories have parted if each lacks the other's head (history.go).
+//   - t.mark is the writer's history as the newest ownership record stores it. Its Run identifies
+//     the colod process that wrote the record, and is 0 if the VM was given back (mark.go).
+//   - t.named is the last generation of the record that is known to name this run of colod, and
+//     t.heir the generation for which the disks here were current as a secondary's (tracker.go).
+//   - An installation is the ID that tells a machine from another one with the same host name.
 
 // OpChoose is the operation of the API by which a person chooses between parted histories.
 const OpChoose = "choose"

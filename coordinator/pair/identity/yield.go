@@ -6,6 +6,10 @@ import "slices"
 // output, it yields: it gives the VM back to the other host of the previous record. Its newest
 // epoch then has no write that a client has seen, and the mark says so. The other host checks that
 // its disks are those from which that epoch began.
+//
+// An epoch is here a period in which one host wrote the VM's disks, alone or with one secondary,
+// and Head is a host's newest epoch (history.go). The mark is the summary of the disks' history in
+// the ownership record (mark.go). t.open says that only this host can have its head (tracker.go).
 
 // Yield is the part of a mark by which a host gives the VM back.
 type Yield struct {

@@ -3,7 +3,8 @@ package coldstart
 import "time"
 
 // This file decides whether a host without a running copy of the VM waits for the primary's host,
-// or starts the VM from its own disks.
+// or starts the VM from its own disks. The disks here are current if this host was the secondary,
+// and has a saved note that they hold the VM's last state (AreCurrent in disks.go).
 
 // Verdict is what a host without a running copy of the VM does about the primary's host.
 type Verdict uint8

@@ -6,6 +6,10 @@ import (
 	"colod/coordinator/pair/identity"
 )
 
+// This file encodes and decodes the marks in the reason of an ownership record. The reason is a
+// sentence for people, and a mark is a fixed text in it by which the hosts decide. StripMark
+// removes a different mark, the history of the disks at the reason's end (package identity).
+
 // STORED FORMAT: never reword these texts. They are part of the reason in the witness's record, and
 // all hosts decide by them. Only this file reads and writes them.
 const (

@@ -3,7 +3,8 @@ package ownership
 import "colod/coordinator/witness"
 
 // unconfirmedWrite tracks whether a write may still reach the witness: one with an unknown outcome,
-// or one by the previous run of colod.
+// or one by the previous run of colod. The write is a swap: a compare-and-swap of the ownership
+// record, which raises the record's generation.
 //
 // Such a write can only be applied to the generation that it was made for. While the record has
 // that generation, a read does not prove that this host may run the VM alone. Only a swap that this
