@@ -492,8 +492,8 @@ func (n *host) now(f func(*proxy.Proxy, context.Context) error) func() error {
 	}
 }
 
-// runUnprotected calls the data path's RunUnprotected. Before, it restores the rewritten connections that an earlier
-// run of colod has saved for this QEMU.
+// runUnprotected calls the data path's RunUnprotected. Before that, it restores the rewritten
+// connections that an earlier run of colod has saved for this QEMU.
 func (n *host) runUnprotected() error {
 	if v := n.qemu; v != nil && v.adjusted != nil && n.role() == "idle" {
 		err := n.now(func(p *proxy.Proxy, ctx context.Context) error {

@@ -146,8 +146,8 @@ func (n *host) mustAwaitLoad() bool {
 	return n.qemu.isLoading() && m != OldOverlays && m != OldState
 }
 
-// awaitLoad is the first step of FreeQEMU: it waits until the received checkpoint is loaded. It gives
-// up on a QEMU that hangs, and FreeQEMU fails then.
+// awaitLoad is the first step of FreeQEMU: it waits until the received checkpoint is loaded. It
+// gives up on a QEMU that hangs, and FreeQEMU fails then.
 func (n *host) awaitLoad(done func()) {
 	if n.mustAwaitLoad() && !n.qemu.frozen {
 		n.colod(2*ms, func() { n.awaitLoad(done) })

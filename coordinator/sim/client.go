@@ -8,7 +8,9 @@ import (
 )
 
 // client is a machine in the clients' network. It holds one TCP connection at a time, and sends
-// datagrams and echo requests.
+// datagrams and echo requests. It is simulated: w is the world that holds the simulated time, in
+// ns, and w.plan has the random settings of this run (story.go). A frame is released when it leaves
+// a host for the clients.
 type client struct {
 	w    *world
 	i    int

@@ -6,6 +6,10 @@ import (
 	"colod/coordinator/pair"
 )
 
+// This file simulates crashes of the guest, which is the operating system in a copy of the VM. A
+// loose QEMU runs without colod (release.go). v.noted says that colod remembers the crash of a
+// secondary across its own restart.
+
 // crashGuest crashes the guest operating system, either in one copy of the VM, or in both at
 // slightly different times.
 func (w *world) crashGuest() {

@@ -12,6 +12,9 @@ import (
 )
 
 // This file models the tap, the uplink and their packet sockets, on which the real data path runs.
+// The tap is QEMU's end of the network card, and the uplink leads to the clients. A seam is a
+// socket by which the real data path observes a change of the kernel's mode. A value of
+// w.opt.Mutation is a deliberate fault that the checks have to find (mutation.go).
 
 // capture is a frame in a packet socket.
 type capture struct {

@@ -1,5 +1,9 @@
 package sim
 
+// This file simulates the replicated disk of a running VM. The guest, v.g, is the simulated
+// operating system. The gate holds the primary's writes back while the primary has resumed, and the
+// secondary has not loaded the checkpoint yet (ahead.go).
+
 // blocks is the content of a small disk: the number of the last write to each block, or 0.
 type blocks [4]uint64
 

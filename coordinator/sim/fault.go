@@ -18,8 +18,9 @@ import (
 // Faults also set flags that relax the checks. For example, w.forced says that an operator has
 // forced a takeover without the ownership record, which switches several checks off (check.go).
 
-// faults are what may happen in a story: something goes wrong, or an operator asks for something.
-// What is here twice comes twice as often.
+// faults are what may happen in a story: something goes wrong, or an operator asks for something. A
+// fault that is listed twice comes twice as often. strike has the effect of each. In the names,
+// "vm" is a QEMU process, "node" a host, and "arbiter" the witness.
 var faults = []string{
 	"kill vm", "kill vm", "kill colod", "kill colod", "kill node", "kill node", "partition", "partition", "half a partition", "isolation", "own arbiter away",
 	"arbiter away", "standstill", "standstill", "colod stands still", "freeze", "hang", "net link", "state stream", "ctl link", "clock", "false alarm", "failover",

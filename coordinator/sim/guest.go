@@ -10,10 +10,14 @@ import (
 // for datagrams. Lengths and contents follow from the client's port and the request's number, so
 // both copies answer alike. They differ in timing and in initial sequence numbers, and also in
 // content if plan.volatile is set.
+//
+// The methods belong to the simulated QEMU v (qemu.go). v.n is its host, and v.n.w the world, which
+// has the simulated time in ns. tcp.go has the TCP state, and noise is a table of pseudo-random
+// bytes (frames.go).
 
 const (
-	maxConns   = 6
-	maxChunks  = 12
+	maxConns   = 6  // TCP connections of a guest
+	maxChunks  = 12 // unacknowledged answers of a connection
 	maxClients = 4
 )
 

@@ -21,7 +21,9 @@ import (
 //
 // A namesake is a second machine that is switched on under the name of an existing host
 // (setback.go). A wish is a stored request to restart the VM. QEMU is "freed" when it leaves COLO,
-// its mode of replication, to run unprotected.
+// its mode of replication, to run unprotected. In buffered epochs, output is not compared, and
+// waits for the next checkpoint. bootEpoch is another kind of epoch: a period in the history of a
+// disk (package identity).
 type host struct {
 	w    *world
 	i    int

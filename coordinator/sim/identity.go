@@ -10,6 +10,8 @@ import (
 // This file connects the real identity.Tracker with the simulated disks. An installation is the ID
 // that tells a machine from another one with the same name. A history lists the periods in which a
 // host's disk was written. Two histories have parted if each has writes that the other lacks.
+// n.image is the simulated disk with the notes that colod keeps beside it (image.go).
+// Options.SetBack restores hosts from backups, and a mutation is a deliberate fault (mutation.go).
 
 // newestNote returns the saved note about the newest ownership record, as a starting colod finds
 // it.

@@ -1,7 +1,9 @@
 package sim
 
-// ahead.go explains the terms of the later mutations: a primary that runs ahead, the gate for its
-// disk writes, and the secondary's answers RECEIVED and LOADED.
+// This file lists the deliberate faults by which tests prove that the simulation's checks work.
+// Output is covered by a checkpoint if the primary sent it before that checkpoint. ahead.go
+// explains the terms of the later mutations: a primary that runs ahead, the gate for its disk
+// writes, and the secondary's answers RECEIVED and LOADED.
 
 // Mutation is a deliberate fault of the simulated system, never of the product. The checks have to
 // find each.

@@ -56,7 +56,7 @@ func (q *queue) pop() task {
 	return top
 }
 
-// arena gives out memory that lives as long as one story.
+// arena gives out memory that lives as long as one story, which is one run of the simulation.
 type arena struct {
 	slabs [][]byte
 	slab  int

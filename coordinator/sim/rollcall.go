@@ -7,6 +7,11 @@ import (
 	"colod/coordinator/witness/rollcall"
 )
 
+// This file runs the real roll call (package rollcall) on the simulated witness, w.arb. Two hosts
+// that miss each other's heartbeats write signs of life there, to find out whether the other host
+// is dead or only cut off. n.colod runs a function after a delay in ns, and n.look checks the
+// connection to another host again (link.go).
+
 const heartbeatTimeout = 250 * ms
 
 // callRoll models the roll call, in which n asks through the witness whether the silent host o is

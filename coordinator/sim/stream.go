@@ -1,7 +1,7 @@
 package sim
 
-// stream is one direction of a TCP connection: what is put in comes out in order, as long as it
-// can.
+// stream simulates one direction of a TCP connection between two hosts. Each parcel is a function
+// that runs at the receiver, in the order of sending. While the network is cut, the parcels wait.
 type stream struct {
 	w      *world
 	q      []parcel

@@ -2,9 +2,9 @@ package sim
 
 import "colod/internal/frame"
 
-// tcp is one end of a connection, with a small but real TCP. It has no pointers, so that a
-// checkpoint copies it. Numbers are offsets in the two streams. The SYN is before offset 0, and a
-// FIN counts as one byte.
+// tcp is one end of a connection between a simulated client and the VM, with a small but real TCP.
+// It has no pointers, so that a checkpoint copies it. Numbers are offsets in the two streams. The
+// SYN is before offset 0, and a FIN counts as one byte.
 type tcp struct {
 	iss, irs uint32 // initial sequence numbers: of this end, and of the peer
 	una      uint32 // acknowledged by the peer
@@ -31,10 +31,10 @@ type tcp struct {
 type span struct{ a, b uint32 }
 
 const (
-	rtoMin   = 200 * ms
-	rtoMax   = 1600 * ms
-	delayAck = 40 * ms
-	maxFly   = 10 * mss
+	rtoMin   = 200 * ms  // shortest retransmission timeout
+	rtoMax   = 1600 * ms // longest retransmission timeout
+	delayAck = 40 * ms   // how long an acknowledgement may be delayed
+	maxFly   = 10 * mss  // most bytes that are sent and not acknowledged
 )
 
 // end is the sequence offset after all that the application wants sent.

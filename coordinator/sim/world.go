@@ -20,7 +20,7 @@ const (
 	sec = int64(1e9)
 )
 
-// maxHosts is three hosts, and a second machine with the name of one.
+// maxHosts has room for three hosts, and for a second machine with the name of one of them.
 const maxHosts = 4
 
 // Options choose what is simulated beside the seed.
