@@ -1,8 +1,5 @@
 package trial
 
-// This file has the requests between the two hosts of a trial, and the checks that each host makes
-// of the trial's VM. A request is a line of JSON (question), and so is its answer (reply).
-
 import (
 	"bufio"
 	"context"
@@ -30,9 +27,12 @@ import (
 	"colod/netfilter"
 )
 
-// A trial tests two hosts with a temporary VM. trial.go defines Trials, which is this host's part in
-// it, and the description of that VM. The VM is removed when its lease ends, and requests renew the
-// lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a host
+// This file has the requests between the two hosts of a trial, and the checks that each host makes
+// of the trial's VM. A request is a line of JSON (question), and so is its answer (reply).
+
+// A trial tests two hosts with a temporary VM. trial.go defines Trials, which is this host's part
+// in it, and the description of that VM. The VM is removed when its lease ends, and requests renew
+// the lease. A step is an action of a full trial (steps.go). "Sight" is the check whether a host
 // reaches the VM and the other host's bridge.
 //
 // The host on which the trial was started sends these requests:
@@ -76,8 +76,8 @@ type reply struct {
 const (
 	withFiles   = 5 * time.Minute  // with the files, over a slow link
 	patience    = 90 * time.Second // removing the trial's VM may take long
-	sightLimit  = 3 * time.Second
-	maxTrialAsk = 64 << 10
+	sightLimit  = 3 * time.Second  // for all checks of the network together
+	maxTrialAsk = 64 << 10         // bytes of the line of JSON
 )
 
 // ask sends a request, and the files after it, to the other host of a trial.

@@ -70,8 +70,8 @@ func Echo(ctx context.Context, addr netip.Addr) (time.Duration, error) {
 // broadcastMAC is the destination for [askByARP] that reaches all machines on the network.
 var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// askByARP sends a request for the IPv4 address addr to the MAC address to, on the bridge's network. It
-// returns how long the answer took.
+// askByARP sends a request for the IPv4 address addr to the MAC address to, on the bridge's
+// network. It returns how long the answer took.
 func askByARP(ctx context.Context, bridge string, to net.HardwareAddr, addr netip.Addr) (time.Duration, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {
@@ -111,7 +111,8 @@ func askByARP(ctx context.Context, bridge string, to net.HardwareAddr, addr neti
 	return 0, fmt.Errorf("nobody answers for %s: %w", addr, ctx.Err())
 }
 
-// makeARPRequest returns an ARP request for addr with the sender address 0.0.0.0 (RFC 826, RFC 5227).
+// makeARPRequest returns an ARP request (RFC 826) for addr. Its sender address is 0.0.0.0, as RFC
+// 5227 allows.
 func makeARPRequest(from net.HardwareAddr, addr netip.Addr) []byte {
 	b := []byte{0, 1, 8, 0, 6, 4, 0, 1}
 	b = append(b, from...)
@@ -124,9 +125,9 @@ func isARPReply(b []byte, addr netip.Addr) bool {
 	return len(b) >= 28 && b[6] == 0 && b[7] == 2 && netip.AddrFrom4([4]byte(b[14:18])) == addr
 }
 
-// findNeighbour reports whether a host with this link-local IPv6 address is on the bridge's network. A
-// firewall on that host does not matter, because its kernel answers neighbour discovery before any
-// rule applies.
+// findNeighbour reports whether a host with this link-local IPv6 address is on the bridge's
+// network. A firewall on that host does not matter, because its kernel answers neighbour discovery
+// before any rule applies.
 func findNeighbour(ctx context.Context, bridge string, addr netip.Addr) (bool, error) {
 	dev, err := net.InterfaceByName(bridge)
 	if err != nil {

@@ -12,7 +12,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// LongestSilence ends before the silent host's own colod would give its frozen QEMU up.
+// LongestSilence limits the step api.TrialSilence, in which a host imitates its own loss by
+// freezing its QEMU (fallSilent). The step must end before that host's own colod would give the
+// frozen QEMU up.
 const LongestSilence = 2 * time.Second
 
 // A trial tests two hosts with a temporary VM (trial.go). This file has the steps of a full trial:

@@ -1,5 +1,6 @@
 // Package trial is the daemon's half of colod trial. A trial tests a site with a temporary VM on
-// two hosts, which is removed when nobody asks about it any more.
+// two hosts, which is removed when nobody asks about it any more. A full trial also gives the VM a
+// disk, moves the VM, and imitates the loss of its host.
 //
 // This file creates and removes that VM. peer.go has the requests between the two hosts, and
 // steps.go the steps of a full trial.
@@ -56,7 +57,7 @@ const (
 	tapName  = "colodtry"
 	diskSize = 16 << 20
 	maxSMP   = 4
-	kind     = "colod-trial-1"
+	kind     = "colod-trial-1" // format of the file that stores the VM's description
 	// maxFile limits the size of the VM's kernel and of its initrd, in bytes.
 	maxFile = 1 << 30
 )
@@ -91,8 +92,7 @@ type Options struct {
 	Identity *certs.Identity
 	Witness  witness.Witness
 
-	// VMs returns the host's own VMs, which a reload may change. If it is nil, those of Config
-	// count.
+	// VMs returns the host's own VMs, which a reload may change.
 	VMs func() []config.Pair
 	// Self returns this host's entry for a VM's list of hosts.
 	Self func() config.PairNode
@@ -281,9 +281,9 @@ func (n *Trials) chooseDisplay(ctx context.Context) string {
 	return qmp.ChooseDisplay(vm.Machine, abilities.Machines)
 }
 
-// decodeConfig returns the configuration with which this host runs the trial's VM. The description may come
-// from another host, so it decides neither which program runs here nor which files that program
-// reads.
+// decodeConfig returns the configuration with which this host runs the trial's VM. The description
+// may come from another host, so it decides neither which program runs here nor which files that
+// program reads.
 func (n *Trials) decodeConfig(g *vm) (*config.Pair, error) {
 	p, err := config.DecodePair("VM of the trial", g.Config, n.bridge(g), tapName)
 	if err != nil {

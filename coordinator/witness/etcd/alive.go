@@ -15,7 +15,9 @@ import (
 
 // Each host shows that it is alive by a small key with an etcd lease. Renewing a lease writes
 // nothing into the database, and the key expires some time after the host has died. This sign of
-// life serves only the registry: no host's right to be the primary depends on it.
+// life serves only the registry: no host's right to be the primary depends on it. The registry has
+// the entries that the hosts publish about themselves and their VMs (registry.go). ask sends a
+// request to the members of etcd until one answers (hedge.go).
 
 // aliveFor is how long after its last sign of life a host is taken to be alive.
 const aliveFor = 30 * time.Second

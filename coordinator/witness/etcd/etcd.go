@@ -136,7 +136,7 @@ var (
 var prefixForm = lazyre.New(`^(/[A-Za-z0-9._-]+)+$`)
 
 // Open checks the configuration and begins to connect. An etcd that is unreachable is no error
-// here, as colod must be able to start and to adopt its VMs meanwhile: see Check. ctx is for
+// here, as colod must be able to start and to adopt its VMs meanwhile: see Ready. ctx is for
 // opening only.
 func Open(ctx context.Context, cfg Config) (*Witness, error) {
 	if err := ctx.Err(); err != nil {

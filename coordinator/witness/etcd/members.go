@@ -20,7 +20,9 @@ import (
 )
 
 // This file has the health checks of the single members and of the certificates. ready.go checks
-// the cluster as a whole.
+// the cluster as a whole. A member is one server of the etcd cluster, and an endpoint is this
+// host's client of one member (endpoint.go). The identity tells the cluster from every other one
+// (identity.go).
 
 // Parts returns a check for each member, for this host's certificate, and for the file that keeps
 // the cluster's identity. A cluster works with a majority of its members, so a failed member is

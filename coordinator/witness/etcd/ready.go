@@ -13,7 +13,9 @@ import (
 	"colod/coordinator/witness"
 )
 
-// This file checks whether etcd could decide a takeover now, without changing anything.
+// This file checks whether etcd could decide a takeover now, without changing anything. A takeover
+// needs a swap, the compare-and-swap of the VM's ownership record (swap.go). A cure is the advice
+// to the operator that goes with an error.
 
 // Ready asks for a swap of each VM's record under a condition that is never true. etcd treats it as
 // any other write: a majority puts it into its logs, and rights, alarms and quota are checked. Then
@@ -92,7 +94,7 @@ func (a *Witness) tryWrite(ctx context.Context, vms map[string]string) error {
 	return err
 }
 
-// notReady turns an error of Ready into an witness.NotReadyError, if a fix is known. Refused stays
+// notReady turns an error of Ready into a witness.NotReadyError, if a fix is known. Refused stays
 // set if etcd has answered with a refusal, and is cleared if answers are missing.
 func (a *Witness) notReady(err error) error {
 	n := &witness.NotReadyError{Err: err, Refused: true}

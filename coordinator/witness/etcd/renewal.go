@@ -11,7 +11,9 @@ import (
 )
 
 // This file reads the requests that a host renew its certificates. Such a request is a key in etcd
-// (certs.RenewalKey). Its revision serves as the request's number.
+// (certs.RenewalKey). Its revision serves as the request's number. The file also reads the state of
+// a replacement of the site's certificate authorities. That replacement waits while a removed host
+// may still be running, which certs.LostHostKey records.
 
 // ReadRenewalRequest returns a number that identifies the open request for the host to renew its
 // certificates, or 0 if there is none.
@@ -35,7 +37,7 @@ type Replacement struct {
 	Failure string
 }
 
-// ReadReplacement returns that state.
+// ReadReplacement returns the state of the replacement of the certificate authorities.
 func (a *Witness) ReadReplacement(ctx context.Context) (Replacement, error) {
 	state, _, err := ask(ctx, a, func(ctx context.Context, e *endpoint) (r Replacement, err error) {
 		res, err := e.kv.Get(ctx, certs.ReplacementPrefix(a.cfg.Prefix), clientv3.WithPrefix())
@@ -60,7 +62,7 @@ func (a *Witness) ReadReplacement(ctx context.Context) (Replacement, error) {
 	return state, err
 }
 
-// NoteLostHost writes the host's certs.LostHostKey.
+// NoteLostHost records that a host was removed while it did not answer (certs.LostHostKey).
 func (a *Witness) NoteLostHost(ctx context.Context, host string) error {
 	_, err := a.change(ctx, "note the loss of host "+host, clientv3.OpPut(certs.LostHostKey(a.cfg.Prefix, host), ""))
 	return err

@@ -15,7 +15,8 @@ import (
 )
 
 // A new, empty cluster replaces a lost one in three steps. docs/dev/arbitration.md has the
-// argument.
+// argument. An identity tells one etcd cluster from every other one, and a host accepts answers
+// only from the cluster whose identity it has stored (identity.go).
 //
 //  1. Candidate.Reserve fixes the identity that the new cluster will get.
 //  2. Each host moves to that identity (Witness.MoveTo). No cluster has it yet, so none answers.

@@ -14,7 +14,9 @@ import (
 )
 
 // This file reads and swaps ownership records. The safety of a takeover rests on the transaction in
-// put.
+// put. A swap replaces a VM's record only if it still is the expected one. A state is a record with
+// its revision in etcd (etcd.go). The identity tells this host's cluster from every other one
+// (identity.go).
 
 // Get reads the record of a VM.
 func (a *Witness) Get(ctx context.Context, vm string) (witness.Record, error) {

@@ -8,9 +8,10 @@ import (
 
 // This file is the one place for the features that hosts announce to each other in [Node.Answers].
 //
-// A host of release e72ed8ef asks for each of requiredFeatures before it uses the feature, so this
-// colod announces them all. Such a host also wants "tries" in the facts message. This colod asks
-// only whether a host has all of them, in [Node.ExplainTooOld].
+// e72ed8ef is the oldest release of colod that another host may run. A host of that release asks
+// for each of requiredFeatures before it uses the feature, so this colod announces them all. Such a
+// host also wants "tries" in the facts message. This colod asks only whether a host has all of
+// them, in [Node.ExplainTooOld].
 //
 // A feature that e72ed8ef lacks is negotiated here and nowhere else: it gets a constant in this
 // file, [Features] announces it, and a method of [Node] in this file asks for it. All of that can
@@ -21,9 +22,10 @@ import (
 // compared. The field peerOmitsEnvelopes of compare.Engine can be deleted with the rest. The data
 // paths agree in their greeting whether an unchanged envelope is left out (offersOmit in proxy).
 //
-// Nor does pair.Prepare.CDSamples, which e72ed8ef ignores and does not send. With such a host in
-// either role, CD images are compared by their size only.
-// A probe of the other host's disks needs none either. e72ed8ef ignores the field Probe of the
+// pair.Prepare.CDSamples needs no announcement either. It is a field that e72ed8ef ignores and does
+// not send. With such a host in either role, CD images are compared by their size only.
+//
+// A probe of the other host's disks needs no announcement. e72ed8ef ignores the field Probe of the
 // request, only flushes its images, and replies without that field (storage/stall.go). A primary
 // then leaves a hung disk only after a checkpoint has got stuck. storage.errOnlyFlushed can be
 // deleted with the rest. Likewise, e72ed8ef takes the reservation for a regular comparison for a
@@ -32,9 +34,9 @@ import (
 // The link between two hosts rests only while the other host's beats have the field Steady, which
 // e72ed8ef ignores and does not send (peer/link.go). Such a host gets a beat in every interval.
 //
-// The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status whether
-// the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its one reader,
-// explainKill, can be deleted with the rest too.
+// The pair machine is pure, and so does not see [Node.Answers]. It learns from a VM's status
+// whether the other host spares a VM that is slow to shut down. pair.Status.KnowsOrderly and its
+// one reader, explainKill, can be deleted with the rest too.
 
 // requiredFeatures, and rollCall, are the features that every host of e72ed8ef announces.
 var requiredFeatures = [...]string{
@@ -53,10 +55,10 @@ func (n *Node) lacks(feature string) bool     { return n != nil && !n.announces(
 // rollCall is announced by a host that writes signs of life to the witness.
 const rollCall = "roll-call-1"
 
-// accessEnds is announced by a host that knows tokens with an end, and revoked certificates.
+// accessEnds is announced by a host that knows API tokens that expire, and revoked certificates.
 const accessEnds = "access-ends-1"
 
-// KnowsAccessEnds reports whether the host that n describes accepts a token with an end, and
+// KnowsAccessEnds reports whether the host that n describes accepts a token that expires, and
 // refuses a revoked certificate. An older host does neither.
 func (n *Node) KnowsAccessEnds() bool { return n.announces(accessEnds) }
 
@@ -65,23 +67,26 @@ func Features() []string {
 	return slices.Concat(requiredFeatures[:], []string{rollCall, accessEnds, trialScreen, agentPort, newAuthorities, exec})
 }
 
-// agentPort is announced by a host that gives a secondary the port of hardware.Traits.
+// agentPort is announced by a host that gives a secondary the port for the guest agent
+// (hardware.Traits.AgentPort).
 const agentPort = "agent-port-1"
 
 // LacksAgentPort reports whether the host that n describes is known to lack that feature. The file
 // coordinator/peer/agent_port.go can be deleted with this method.
 func (n *Node) LacksAgentPort() bool { return n.lacks(agentPort) }
 
-// LocateAgentPortNote returns the path of an empty file in a host's state directory. The file exists
-// if the named other host had that feature when it was last seen.
+// LocateAgentPortNote returns the path of an empty file in a host's state directory. The file
+// exists if the named other host had that feature when it was last seen.
 func LocateAgentPortNote(stateDir, host string) string {
 	return filepath.Join(stateDir, "agent-port-"+host)
 }
 
-// newAuthorities is announced by a host that takes part in a replacement of the authorities.
+// newAuthorities is announced by a host that takes part in a replacement of the certificate
+// authorities.
 const newAuthorities = "new-authorities-1"
 
-// ReplacesAuthorities reports whether the host that n describes takes part in that.
+// ReplacesAuthorities reports whether the host that n describes takes part in a replacement of the
+// certificate authorities.
 func (n *Node) ReplacesAuthorities() bool { return n.announces(newAuthorities) }
 
 // HasRollCall reports whether the host that n describes writes signs of life, so that their absence

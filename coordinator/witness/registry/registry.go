@@ -95,7 +95,8 @@ type Registry interface {
 	RegisterHost(ctx context.Context, n Node) error
 	// ForgetHost removes a host's entry and its views; no error if there are none.
 	ForgetHost(ctx context.Context, name string) error
-	// NoteLostHost keeps the hosts from replacing the authorities until a person asks for that.
+	// NoteLostHost keeps the hosts from replacing the certificate authorities until a person asks
+	// for that.
 	NoteLostHost(ctx context.Context, name string) error
 	// Hosts lists the hosts, ordered by name.
 	Hosts(ctx context.Context) ([]Node, error)

@@ -5,7 +5,9 @@ import (
 	"time"
 )
 
-// This file decides whether an entry of the registry has changed enough to be written again.
+// This file decides whether an entry of the registry has changed enough to be written again. A Node
+// is what a host publishes about itself at the witness, and a View is what it publishes about one
+// VM (registry.go). etcd keeps old revisions, so each write takes space.
 
 // Values that change all the time, such as free memory, are written only at these intervals. At
 // that rate they fill some hundred MiB in ten years.

@@ -16,9 +16,9 @@ import (
 // tries to write itself into the ownership record as the primary. In an exchange, this host writes
 // its own sign to the witness and reads that of the silent host.
 
-// Hold is how long after the heartbeats' timeout a VM keeps its session with a host that lives. The
-// host that is meant to lose waits twice as long, and so claims only the VMs that the other host
-// has failed to claim.
+// Hold is how long after the heartbeats' timeout a VM waits before it gives up a host that lives.
+// The host that is meant to lose waits twice as long, and so claims only the VMs that the other
+// host has failed to claim.
 const Hold = 2 * time.Second
 
 // Sign is the sign of life that a host writes to the witness.
