@@ -2,6 +2,12 @@ package compare
 
 import "colod/internal/frame"
 
+// This file decides which TCP acknowledgement and window the engine releases to a client. In a
+// connection's tcpState (flow.go), p is what the primary has acknowledged, s is what the secondary
+// has acknowledged, and rel is what was released. A segment's envelope is a hash of its header
+// fields, and its route is the part for the headers below TCP (envelope.go). A watermark reports to
+// the secondary's host how far a flow was released.
+
 // recordAck records the acknowledgement and window of one segment, and whether they are new. The
 // window of a SYN is not scaled (RFC 7323 section 2.2).
 func (a *ackState) recordAck(ack frame.Num, win uint16, scale uint8, syn bool) {

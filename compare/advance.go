@@ -6,6 +6,11 @@ import (
 	"colod/internal/frame"
 )
 
+// This file compares the primary's held TCP data with the secondary's pieces, and releases what
+// matches. A piece is a range of the stream that the secondary has described with one digest. The
+// agreed position, tcpState.v, is the sequence number up to which both copies' bytes match. flow.go
+// has both.
+
 // advanceStream moves the agreed position as far as both copies' bytes match, and releases the data
 // before it.
 func (e *Engine) advanceStream(now int64, fl *flow) {

@@ -6,6 +6,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file is the describer's side of the engine's requests (Ask in types.go). The engine asks for
+// the digest of a range of the secondary's output, or for the bytes themselves. The describer
+// answers from the frames that it keeps for each flow (dflow in describer.go).
+
 func isTCP(fl *dflow) bool { return fl.key.Kind == frame.KindTCP }
 
 // Ask answers a request for the digest of a range. If the secondary has not sent all of the range

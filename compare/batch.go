@@ -1,5 +1,8 @@
 package compare
 
+// This file lets the engine compare a TCP flow once per batch of descriptors, instead of once per
+// descriptor. A batch is all that the engine gets between two calls of Engine.Out.
+
 // postponeFlow delays the comparison of fl until the end of the batch, or until the flow's next
 // other event. Several segments of the secondary may match one frame of the primary, which would
 // otherwise be released in as many parts.

@@ -6,9 +6,10 @@ import (
 	"colod/internal/frame"
 )
 
-// A value that a rule has hidden stays different inside the copies, and a client may send it back.
-// This file decides whether a later divergence in the same flow can be a consequence. The answer
-// goes only into counters and reports, and never decides what is released.
+// A rule is a Tolerance (tolerance.go), which hides a difference between the copies' output. A
+// hidden value stays different inside the copies, and a client may send it back. This file decides
+// whether a later divergence in the same flow can be a consequence. The answer goes only into
+// counters and reports, and never decides what is released.
 
 // blameRule returns the name of the rule that last hid something in fl since the last checkpoint,
 // if d can be a consequence of that, and counts d in the rule's Followed. Otherwise it returns "".

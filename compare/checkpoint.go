@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file has what the engine does when a checkpoint begins, ends or is aborted, and when the VM
+// becomes unprotected. A held frame waits for the secondary's matching output, and a queued frame
+// waits uncompared for the end of a checkpoint. A checkpoint covers a frame if it contains the
+// state that produced the frame, so the frame may leave without comparison.
+
 // BeginCheckpoint suspends the comparison: the primary's frames are queued from now on. Frames that
 // are already held can still be released by the secondary's output from before the checkpoint.
 func (e *Engine) BeginCheckpoint(now int64) {

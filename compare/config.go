@@ -2,6 +2,9 @@ package compare
 
 import "time"
 
+// This file has the defaults of Config, whose fields types.go explains, and the fixed limits of the
+// comparison. doc.go defines the terms twin, piece and agreed position.
+
 const (
 	defaultHold       = 20 * time.Millisecond
 	defaultAckHold    = 100 * time.Millisecond
@@ -31,11 +34,13 @@ const (
 	maxSegment = 1 << 17
 	// maxOffset bounds the distance of a descriptor from the agreed position.
 	maxOffset = 1 << 30
-	// maxUnmapped bounds the frames of one flow that wait for its announcement.
+	// maxUnmapped bounds the frames of one flow that wait in the describer for the primary's
+	// initial sequence number (Announce in types.go).
 	maxUnmapped = 64
 	// minPiece is the least length of a piece in a flow with dflow.fine set.
 	minPiece = 512
-	// housekeeping is how many datagrams a housekeeping flow remembers; see isHousekeeping.
+	// housekeeping is how many datagrams a flow of ARP, neighbour discovery or multicast group
+	// messages remembers; see isHousekeeping in datagram.go.
 	housekeeping = 8
 )
 

@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file handles the start of a TCP connection in the engine. Each copy chooses its own initial
+// sequence number, so the engine announces the primary's number to the describer. The primary's SYN
+// is held until the describer has that announcement and the secondary has sent a matching SYN. The
+// "number" of a flow is the one by which descriptors refer to it (numbers.go).
+
 // handlePrimarySYN handles a SYN or SYN+ACK of the primary.
 func (e *Engine) handlePrimarySYN(now int64, fl *flow, f *Frame) {
 	p := &f.P

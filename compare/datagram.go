@@ -6,6 +6,11 @@ import (
 	"colod/internal/frame"
 )
 
+// This file compares datagrams, which here are all frames but TCP. A datagram of the primary is
+// held until its twin, the same datagram from the secondary, is described. The secondary's
+// unmatched datagrams wait in dgramState.said (flow.go). A watermark (types.go) then reports to the
+// describer which of its datagrams it need not keep for a takeover.
+
 // isHousekeeping reports whether frames of kind k are ARP, neighbour discovery or multicast group
 // messages. Operating systems repeat these on random timers, and one more or less does not matter.
 // So once the secondary has sent such a frame, or it was released, the primary's repetitions are

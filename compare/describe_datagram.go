@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file is the describer's handling of the secondary's frames other than TCP, and of
+// watermarks. A watermark is the engine's report of how far a flow's output was released. The twin
+// of a frame is the same output from the other copy. A copy's space is its own numbering of a
+// connection's bytes and timestamps.
+
 // describeDatagram describes a frame that is not TCP, and keeps it until a watermark shows that its
 // twin was released.
 func (d *Describer) describeDatagram(fl *dflow, f *Frame) {

@@ -6,6 +6,12 @@ import (
 	"colod/internal/frame"
 )
 
+// This file describes the secondary's TCP segments, and keeps them until the client has
+// acknowledged them. Descriptors use the primary's sequence numbers and timestamps, called its
+// space. So a connection that was opened in this epoch needs offsets, which come from the
+// announcement of the primary's SYN (Announce in types.go). describer.go explains the fields of
+// dflow.
+
 // handleTCP describes a segment of the secondary, or keeps it until its connection is announced.
 func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 	p := &f.P

@@ -4,7 +4,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Describer describes the secondary's output in the primary's space, and keeps the frames that
+// Describer runs on the secondary's host. It describes the secondary's output in the primary's
+// space, that is, with the primary's TCP sequence numbers and timestamps. It keeps the frames that
 // clients may not have received. Results are collected in Out.
 type Describer struct {
 	// cfg is the configuration, with defaults filled in.

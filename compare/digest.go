@@ -13,8 +13,9 @@ const posMask = 1<<48 - 1
 
 // digester computes keyed digests: the tag of AES-128-GCM, with the bytes as additional data. The
 // nonce binds a digest to its place. It consists of the flow number, the stream position or
-// datagram index, and the length. A flow number is never sent for two flows in a session. Digests
-// travel only inside TLS, and each session has its own key.
+// datagram index, and the length. A flow number is never sent for two flows in a session. A session
+// is one period of protection (proxy.Session). Digests travel only inside TLS, and each session has
+// its own key.
 type digester struct {
 	aead  cipher.AEAD     // AES-128-GCM with the session's key
 	nonce [12]byte        // scratch space for sum

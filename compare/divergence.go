@@ -7,6 +7,12 @@ import (
 	"colod/internal/frame"
 )
 
+// This file makes the engine's reports of divergences, for a mismatch, a timeout or an overflow. To
+// locate the first differing byte, the engine requests the secondary's bytes, and then reports the
+// divergence again. A flow reports once per round, which usually lasts until the next checkpoint
+// (Engine.round). Rules are tolerances, and a doubt is a difference that a rule may still hide
+// (tolerance_flow.go).
+
 // excerptLen bounds the bytes of each side in a Divergence. maxReports bounds the reports that wait
 // for the secondary's bytes.
 const (

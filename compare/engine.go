@@ -2,6 +2,10 @@ package compare
 
 import "colod/internal/frame"
 
+// This file has the Engine's state, its flow table, and its entry points for frames. doc.go defines
+// the terms round, piece, twin, envelope and watermark. A snapshot is the engine's saved state,
+// with which a recording begins (snapshot.go).
+
 // Engine compares the output of the primary with that of the secondary, and releases it.
 //
 //	           EndCheckpoint

@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file compares the headers of frames. A frame's envelope is a hash of the header fields that
+// must be equal in both copies (frame.Envelope). Its route is the part for the headers below TCP,
+// and it is unusual if the segment has rare TCP flags or options. A frame's twin is the same output
+// from the secondary.
+
 // A frame is released by agreement only if the secondary has used the same envelope for it:
 //
 //   - Data, a SYN, a reset and a datagram need the envelope of their twin. So both copies may

@@ -6,9 +6,10 @@ import (
 	"colod/internal/frame"
 )
 
-// The output that has waited longest has no twin for one of two reasons: the secondary is slow, or
-// it will never send it. The timeout (timeout.go) is for the first case. This file recognizes the
-// second, by what the secondary sends instead.
+// The primary's output is held until its twin, the same output from the secondary, arrives. A twin
+// is missing for one of two reasons: the secondary is slow, or it will never send the twin. The
+// timeout (timeout.go) is for the first case. This file recognizes the second, by what the
+// secondary sends instead.
 //
 // No evidence is proof: copies that serve clients in a different order look the same until they
 // catch up with each other. So a kind of evidence is trusted only for a while after it has lasted

@@ -2,6 +2,10 @@ package compare
 
 import "colod/internal/frame"
 
+// This file has the engine's state for each flow, and the lists of the flows' timers. A flow is one
+// TCP connection, or the datagrams with one frame.FlowKey. A space is one sender's numbering of a
+// connection's bytes. doc.go defines the terms round, twin, envelope and watermark.
+
 // flow is the engine's state for one flow. Sequence numbers are in the primary's space, and
 // acknowledgements in the client's. The fields that every segment needs come first, as in dflow.
 type flow struct {

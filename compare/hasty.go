@@ -1,6 +1,8 @@
 package compare
 
-// This file keeps an older rule of patience (see evidence.go), for the replay of recordings.
+// This file keeps an older rule of patience, for the replay of recordings. The patience is how long
+// the engine still holds a frame after it has evidence that the secondary will not send the same
+// (evidence.go). A recording's layout is the version of its saved engine state (layout.go).
 //
 // In a recording with layoutEvidence, the patience counts from the start of the evidence, even
 // while the VM serves other clients. An engine that is restored from such a recording is hasty, and

@@ -2,6 +2,10 @@ package compare
 
 import "colod/internal/frame"
 
+// This file has the containers for the frames that the engine and the describer have borrowed from
+// their caller, and the reasons for which a frame waits. Each reason's comment names what the frame
+// waits for.
+
 // wait is the reason why a frame is held.
 type wait uint8
 

@@ -2,7 +2,9 @@ package compare
 
 import "colod/internal/frame"
 
-// This file keeps an older rule for streams with holes, for the replay of recordings.
+// This file keeps an older rule for streams with holes, for the replay of recordings. A hole is a
+// range of a TCP stream that is missing although later bytes were sent. layoutHoles is a version of
+// the saved engine state with which a recording begins (layout.go).
 //
 // In a recording before layoutHoles, a stream is agreed only in order, and only those SACK blocks
 // are released that the secondary has reported too. An engine that is restored from such a

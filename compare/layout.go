@@ -2,9 +2,10 @@ package compare
 
 import "reflect"
 
-// A layout is the set of fields that a snapshot has. Each layout has all fields of the one before.
-// Recordings begin with a snapshot, so Restore reads every layout. Only the order of the fields,
-// their kinds and two tags decide how a snapshot is read:
+// A layout is the set of fields that a snapshot, the saved state of an Engine (snapshot.go), has.
+// Each layout has all fields of the one before. Recordings begin with a snapshot, so Restore reads
+// every layout. Only the order of the fields, their kinds and two tags decide how a snapshot is
+// read:
 //
 //	snapshot:"-"    no layout has the field, so it keeps the value that NewEngine gives it
 //	since:"TAG"     only the layout with that tag, and the later ones, have the field

@@ -7,6 +7,8 @@ import (
 )
 
 // This file compares the secondary's bytes directly, without digests, if Config.Local is set.
+// Engine and describer then run in one process, so a piece, a range of the secondary's TCP stream
+// (flow.go), can point to the secondary's frame in its field twin.
 
 // lendFrame puts f itself into desc instead of digests of [lo, hi), and reports whether it did. It
 // does so only if f will be kept for all of that range, so that the bytes stay valid until the

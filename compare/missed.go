@@ -7,8 +7,12 @@ import (
 	"strings"
 )
 
-// A rule misses its own value if the copies' values differ in length, or if the compared range has
-// only a part of the line. This file recognizes such a value, once for each divergence.
+// A rule (Tolerance in tolerance.go) names a value that may differ between the copies, such as a
+// time. The rule misses that value, and so fails to hide the difference, if the copies' values
+// differ in length, or if the compared range has only a part of the line. This file recognizes such
+// a value, once for each divergence, so that blame.go does not take the divergence for a
+// consequence of the rule. A window has both copies' bytes: mine are the primary's, and theirs the
+// secondary's.
 
 // isMissedValue reports whether the first difference in w that no rule covers lies in a value that
 // one of the rules names.

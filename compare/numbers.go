@@ -2,6 +2,10 @@ package compare
 
 import "colod/internal/frame"
 
+// This file maps flow numbers to the engine's flows. The describer gives each flow of the secondary
+// a number, so that a descriptor need not carry addresses and ports (FlowDef in types.go). The
+// fields for these numbers have "sid" in their names.
+
 // FlowDef records the number that the describer has given to a flow. Numbers must arrive in order,
 // without gaps.
 func (e *Engine) FlowDef(id uint32, key frame.FlowKey) {

@@ -6,6 +6,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file lets package recording follow an Engine, so that it can store the calls and replay
+// them.
+
 // Observer sees every call of an Engine, in order and before the engine does, and every result. It
 // must not keep anything that it is given.
 type Observer interface {

@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file takes the primary's TCP segments into the engine, and holds their data for comparison.
+// The agreed position, tcpState.v, is the sequence number up to which both copies' bytes match. A
+// piece is a range that the secondary has described with one digest. flow.go explains the fields,
+// and advance.go compares the held data.
+
 // handlePrimaryTCP handles a segment of the primary.
 func (e *Engine) handlePrimaryTCP(now int64, fl *flow, f *Frame) {
 	p := &f.P

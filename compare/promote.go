@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file has what the describer hands to the data path in a takeover: the frames that clients
+// may lack, and the connections that must be rewritten. A watermark is the report by the primary's
+// host of how far it has released a flow. A copy's space is its own TCP sequence numbers and
+// timestamps.
+
 // Promote ends the describer's work, because the secondary takes over.
 //
 // unreleased are the frames to send now, in the secondary's own space. First come the segments and

@@ -1,8 +1,8 @@
 package compare
 
-// Reconfigure gives an engine Hold, HoldMax and Tolerances of cfg. Call it between BeginCheckpoint
-// and EndCheckpoint: it drops open questions about tolerances, and the checkpoint covers their
-// frames.
+// Reconfigure gives a running engine the comparison timeouts (Hold, HoldMax) and the Tolerances of
+// cfg. Call it between BeginCheckpoint and EndCheckpoint: it forgets the differences that still
+// wait for a tolerance's decision, and the checkpoint releases their frames.
 func Reconfigure(e *Engine, cfg Config) {
 	e.SetBudget(cfg.Hold)
 	e.cfg.HoldMax, e.holdMax = cfg.HoldMax, int64(cfg.HoldMax)

@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file builds the releases in Engine.Out, which are the frames that the caller sends to the
+// network. Other files decide what may leave. The functions here cut a segment to the permitted
+// range, and adjust its acknowledgement, window and timestamp. tcpState in flow.go records what was
+// released, in the fields that begin with rel.
+
 // newRelease appends a release to Out and returns it. All fields but Reason and Head are zero. Head
 // may hold old bytes.
 func (e *Engine) newRelease(why Why) *Release {

@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file handles the primary's TCP retransmissions. They lie before the agreed position, the
+// sequence number up to which both copies' bytes have matched (tcpState.v in flow.go). The engine
+// keeps no released bytes, so it holds a retransmission in tcpState.again and requests the
+// secondary's digest of that range. reply.go handles the answer.
+
 // handleRetransmission handles a segment whose bytes all lie before the agreed position. It repeats
 // released bytes, or fills a hole. Bytes that are neither acknowledged by the client nor covered by
 // a checkpoint are compared.

@@ -2,7 +2,10 @@ package compare
 
 import "colod/internal/frame"
 
-// This file handles the describer's replies to the engine's requests for digests.
+// This file handles the describer's replies to the engine's requests for digests. The engine asks
+// for the range of a retransmission (repeat.go), or for held data that the secondary has cut into
+// other segments (advance.go). The agreed position, tcpState.v, is the sequence number up to which
+// both copies' bytes match.
 
 // requestRetransmitDigests requests a digest for each held retransmission that has no request under
 // the flow's current number.

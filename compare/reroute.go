@@ -6,6 +6,10 @@ import (
 	"colod/internal/frame"
 )
 
+// A connection's route is a hash of its headers below TCP, such as the next hop's MAC address
+// (envelope.go). A frame normally waits for its twin, the same output from the secondary, on the
+// same route. Output is covered if a completed checkpoint contains the state that produced it.
+
 // When ARP changes a next hop, all connections through it get a new route. The first frame of many
 // is then a retransmission or a probe, which each copy sends by its own timer. Waiting for each
 // twin could cost one checkpoint per connection. So once a checkpoint has covered a change of route

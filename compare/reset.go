@@ -2,6 +2,9 @@ package compare
 
 import "colod/internal/frame"
 
+// This file handles TCP resets in the engine, both the primary's and the client's. It also records
+// the client's acknowledgements. flow.go explains the fields of tcpState.
+
 // handlePrimaryRST holds a reset until the data before it is released and the secondary has sent
 // the same reset.
 func (e *Engine) handlePrimaryRST(now int64, fl *flow, f *Frame) {

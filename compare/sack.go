@@ -2,7 +2,8 @@ package compare
 
 import "colod/internal/frame"
 
-// The primary's SACK blocks are released unchanged, even if the secondary's host lacks their bytes.
+// A SACK block (selective acknowledgement) names client data that has arrived beyond a hole. The
+// primary's SACK blocks are released unchanged, even if the secondary's host lacks their bytes.
 // They confirm nothing: a sender must keep its data until it is acknowledged in full (RFC 2018
 // section 8). If a takeover loses such bytes, the sender repeats them after one timeout.
 

@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file takes the descriptors of the secondary's output into the engine, on the primary's host.
+// The data of a TCP descriptor becomes pieces, which are ranges of the stream with one digest each
+// (flow.go). advance.go compares them with the primary's held data, from the agreed position on, up
+// to which both copies' bytes match.
+
 // Descriptor takes a descriptor of the secondary's output. The caller may reuse d afterwards.
 func (e *Engine) Descriptor(now int64, d *Descriptor) {
 	if e.unprotected && !e.holding {

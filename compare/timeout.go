@@ -5,6 +5,11 @@ import (
 	"time"
 )
 
+// This file has the engine's timers, which report a divergence if one copy has not matched the
+// other's output in time. Such a timeout is a silence: ReasonSilenceSecondary if the secondary's
+// output is missing, and ReasonSilencePrimary if the primary's is. evidence.go can end a wait
+// earlier. WarmUp (config.go) is the first second after a checkpoint.
+
 // SetBudget sets the comparison timeout: how long a frame waits for a secondary that is slow.
 // Shortly after a checkpoint it may be longer, up to Config.HoldMax.
 func (e *Engine) SetBudget(d time.Duration) {

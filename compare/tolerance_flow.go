@@ -2,6 +2,11 @@ package compare
 
 import "colod/internal/frame"
 
+// This file applies the tolerances, also called rules (tolerance.go), to the engine's flows. A
+// digest shows only that a range differs, so the engine opens a doubt and requests the secondary's
+// bytes. The rules then decide between a release and a divergence. The agreed position, tcpState.v
+// in flow.go, is the sequence number up to which both copies' bytes match.
+
 // maxDoubts bounds the open doubts. Beyond it no rule is tried, so a difference is a divergence.
 const maxDoubts = 64
 

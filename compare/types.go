@@ -6,6 +6,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file has the types that the Engine and the Describer exchange with their callers and with
+// each other. doc.go defines the terms twin, piece, envelope and "the primary's space". A session
+// is one period of protection, and the peer is the data path on the other host.
+
 // DigestLen is the length of a digest in bytes.
 const DigestLen = 16
 

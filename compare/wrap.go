@@ -4,7 +4,8 @@ import "colod/internal/frame"
 
 // Sequence numbers wrap, so two of them can be ordered only while they are less than 2 GiB apart. A
 // position that stands still while its stream moves on would later seem to lie ahead. Each position
-// of a flow is therefore of one of these kinds:
+// of a flow (the fields of tcpState in flow.go, and of dflow in describer.go) is therefore of one
+// of these kinds:
 //
 //   - It moves with its stream: v, pmax, rel, hint, relAck, the copies' acknowledgements and
 //     windows, and the describer's hi, nxt and rel. The describer's una does too, because the

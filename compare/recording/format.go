@@ -13,6 +13,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file defines the format of a recording, and encodes and decodes its parts. An event is one
+// call of the compare.Engine (see compare.Observer), or the outcome, a summary of the engine's
+// results.
+
 // The file: the line magic, then blocks. A block is the length of its body and the CRC-32C of
 // length and body, four bytes each in network order, and the body. The first block is the Header as
 // JSON, the second the engine's state; the others hold events, each of which begins with its kind.
@@ -23,7 +27,9 @@ const (
 	blockLen = 256 << 10
 )
 
-// Kinds of event. Their values are part of the format.
+// Kinds of event. Their values are part of the format. Each comment lists the fields that follow
+// the kind. evBegin, evEnd and evAbort are the steps of a checkpoint, and evFinish ends the
+// recording.
 const (
 	evPrimary     byte = 1  // now, ktime, index, frame
 	evInput       byte = 2  // now, frame
@@ -44,7 +50,7 @@ const (
 	evFinish      byte = 17 // whole, number of events
 )
 
-// Header says what a recording is of.
+// Header names the host and the VM of a recording, and has the recorded engine's configuration.
 type Header struct {
 	Host       string      `json:"node"`
 	VM         string      `json:"pair"`

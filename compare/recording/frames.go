@@ -9,6 +9,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file extracts the network traffic from a recording, without a replay. format.go lists the
+// kinds of event and their fields.
+
 // Frames calls fn with each Ethernet frame of a recording: those that the primary sent and those
 // that it received. The frame is valid until fn returns. whole reports whether the recording was
 // ended properly.

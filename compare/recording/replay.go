@@ -12,6 +12,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file replays a recording: it repeats the recorded calls on a new compare.Engine, and checks
+// the engine's results, here called answers, against the recorded outcomes (format.go). A question
+// is the engine's request for the secondary's bytes, and the answer to a question is those bytes.
+
 // Options of a replay.
 type Options struct {
 	// Other replaces the recorded tolerances by Tolerances; the outcome then differs on purpose and
@@ -41,7 +45,7 @@ type Result struct {
 	Unanswered int
 }
 
-// Run counts the answers of an engine.
+// Run counts the results of one engine, the recorded one or that of the replay.
 type Run struct {
 	Releases    uint64            `json:"releases"`
 	Bytes       *uint64           `json:"bytes,omitempty"` // released; not recorded, so nil there unless all answers are the same
@@ -77,7 +81,7 @@ func (r *Run) note(id, epoch uint32, reason compare.Reason) {
 // difference in the answers is not an error but in the result.
 func Replay(in io.ReadSeeker, opt Options) (res *Result, err error) {
 	defer func() {
-		if r := recover(); r != nil { // a state that passed its checks and is none: the file was made by hand
+		if r := recover(); r != nil { // a handmade file can have a state that loads but is invalid
 			res, err = nil, fmt.Errorf("%w: the engine gave up: %v", ErrDamaged, r)
 		}
 	}()

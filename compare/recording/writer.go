@@ -13,14 +13,15 @@ import (
 	"colod/internal/frame"
 )
 
-// Writer is a compare.Observer that makes a recording. These methods are called on the data path's
-// thread and never block: when what they write is not taken in time, the recording ends there.
+// Writer is a compare.Observer that makes a recording. The observer's methods are called on the
+// data path's thread and never block. They encode events into blocks (format.go), which Stream
+// writes. If Stream is too slow, the recording ends there.
 type Writer struct {
 	head  []byte // header and state, as blocks
 	cur   []byte // events, belongs to the data path's thread while it listens
 	full  chan []byte
 	spare chan []byte
-	over  chan struct{} // closed when full was full
+	over  chan struct{} // closed when the channel full has overflowed
 	ended bool
 
 	mono, ktime int64 // of the event before
@@ -35,8 +36,9 @@ const backlog = 256
 // ErrSlow says that a recording was not written as fast as the traffic came.
 var ErrSlow = errors.New("the recording could not be written fast enough and ends early; write it to a faster disk, or record less traffic")
 
-// NewWriter begins a recording of an engine with the configuration cfg and the state state, at mono
-// by the engine's clock and real by the kernel's, ns.
+// NewWriter begins a recording of an engine with the configuration cfg and the state state, which
+// is its snapshot. mono is the time by the engine's clock and real by the kernel's, both in
+// nanoseconds.
 func NewWriter(h Header, cfg compare.Config, state []byte, mono, real int64) *Writer {
 	h.Started, h.Mono, h.Key, h.HoldNS, h.Context = time.Unix(0, real).UTC(), mono, cfg.Key[:], int64(cfg.Hold), cfg.Context
 	h.Tolerances = fromTolerances(cfg.Tolerances)
@@ -76,7 +78,7 @@ func (w *Writer) event(kind byte) {
 	w.cur = append(w.cur, kind)
 }
 
-// pass gives the block on.
+// pass hands the current block to Stream, or ends the recording if too many blocks wait.
 func (w *Writer) pass() {
 	if w.ended {
 		w.cur = w.cur[:0]

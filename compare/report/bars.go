@@ -1,5 +1,9 @@
 package report
 
+// This file reduces a Summary of divergences (summary.go) to the figures for the web page's bar
+// chart. A service is the port on which the divergence occurred, and a suggestion is a proposed
+// tolerance (suggest.go).
+
 // ServiceCause is one cause of divergences in one service. The figures of several hosts can be added.
 type ServiceCause struct {
 	// The service, such as "imap (tcp 143)"; "-" for divergences outside of any connection.

@@ -6,7 +6,11 @@ import (
 	"slices"
 )
 
-// Kinds of cause. They are part of the schema.
+// This file lists the causes that a report can name for a divergence, with the title and the advice
+// that people read. Classify (classify.go) chooses the cause.
+
+// Kinds of cause. They are part of the reports' JSON schema. The table advice below explains each
+// kind.
 const (
 	KindHTTPDate      = "http-date"
 	KindHTTPCookie    = "http-cookie"

@@ -1,5 +1,9 @@
 package report
 
+// This file recognizes a divergence in encrypted or compressed bytes, above all in WireGuard.
+// inWireGuard and inCiphertext are finders (classify.go): each looks at the Evidence, both copies'
+// bytes around the first difference at e.At, and returns a cause and whether it applies.
+
 // Types of WireGuard's messages. The two of a handshake come first.
 const (
 	wireGuardResponse = 2

@@ -11,6 +11,11 @@ import (
 	"colod/internal/frame"
 )
 
+// This file guesses why the two copies' output differs. Classify decides by the engine's reason,
+// and for differing bytes it tries the finders, the functions named in..., one for each protocol or
+// kind of value. A side is the output of one copy. cause(kind, field, sure) builds the result
+// (cause.go), in which sure separates a proof from a guess.
+
 // Evidence is what a cause is found by.
 type Evidence struct {
 	Reason string // of compare.Reason

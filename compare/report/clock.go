@@ -5,6 +5,10 @@ import (
 	"sync"
 )
 
+// This file recognizes a divergence that comes from a time which each copy has written into its
+// output. inClock is a finder (classify.go): it looks at both sides, the two copies' bytes around
+// the first difference at e.At, and returns a cause and whether it applies.
+
 // Times as programs write them: of day, with or without a date, fraction and zone; a date alone;
 // the basic form of ISO 8601.
 var timeForms = sync.OnceValue(func() []*regexp.Regexp {
@@ -86,7 +90,7 @@ func sinceEpoch(b []byte, at int) bool {
 	return false
 }
 
-// seconds tells whether b begins with ten digits from 1.4 to 2 milliards.
+// seconds tells whether b begins with ten digits that give a number from 1.4 to 2 billion.
 func seconds(b []byte) bool {
 	if len(b) < 11 && len(b) != 10 {
 		return false

@@ -12,6 +12,10 @@ import (
 	"colod/internal/util/coarse"
 )
 
+// This file turns the data path's divergences into stored reports. A divergence waits here for its
+// exact position, and for the checkpoint that "heals" it by making the copies equal again. So its
+// report can show what that checkpoint has cost.
+
 // Options of a Collector.
 type Options struct {
 	Dir      string // of the Store
@@ -56,8 +60,8 @@ type Stats struct {
 	Full    bool              `json:"full"`     // the last report could not be written
 }
 
-// Collector turns divergences into reports. Its methods but Close never block, and are safe for use
-// by many goroutines.
+// Collector turns divergences into reports. Its methods, except Flush and Close, never block, and
+// are safe for use by many goroutines.
 type Collector struct {
 	opt     Options
 	store   *Store
@@ -90,7 +94,8 @@ type Collector struct {
 	triedUntil time.Time
 }
 
-// Trying tolerances takes one part in remedyPart of the time at most, counted over remedyBurst.
+// Trying tolerances on reports (findRemedy) may take at most 1/remedyPart of the time, averaged
+// over remedyBurst.
 const remedyPart, remedyBurst = 20, 10 * time.Second
 
 // waiting is a divergence that waits to be written.
@@ -177,10 +182,10 @@ func (c *Collector) tell(it item) {
 	c.pass()
 }
 
-// maxUntold bounds what the goroutine is not told of yet.
+// maxUntold bounds the items in Collector.untold, which are not yet queued for the goroutine.
 const maxUntold = 64
 
-// pass gives the goroutine what it was not told of; needs c.say.
+// pass queues the items of c.untold for the goroutine. The caller must hold the mutex c.say.
 func (c *Collector) pass() {
 	for _, it := range c.untold {
 		select {
@@ -198,7 +203,8 @@ func (c *Collector) Diverged(v *compare.Divergence, generation uint64, card, req
 	c.tell(item{kind: itemDiverged, v: *v, generation: generation, card: card, request: request})
 }
 
-// Session says that a protection begins: divergences and epochs are counted anew.
+// Session records that the VM has a new secondary, so the numbers of divergences and epochs start
+// again.
 func (c *Collector) Session() { c.tell(item{kind: itemSession}) }
 
 // CheckpointBegun says that checkpoint n was asked for.

@@ -13,6 +13,11 @@ import (
 	"strings"
 )
 
+// This file completes the cause of a report. It unpacks a compressed HTTP response, so that
+// Classify's finders (classify.go) can examine the text, and it chooses the advice. It also selects
+// the bytes that views show. A side is the output of one copy, and a head is a response's status
+// line and headers.
+
 // maxUnpacked bounds the text of each side, because 64 KiB of gzip can hold 64 MiB.
 const maxUnpacked = 256 << 10
 

@@ -8,6 +8,10 @@ import (
 	"sync"
 )
 
+// This file names the cause of a divergence in the protocols of PostgreSQL, MySQL and Redis. The
+// functions named in... are finders (classify.go): each looks at the Evidence, both copies' bytes
+// around the first difference at e.At, and returns a cause and whether it applies.
+
 // inLogin finds the random challenge with which a connection to a database begins.
 func inLogin(e *Evidence) (Cause, bool) {
 	switch e.Flow.Service {

@@ -5,6 +5,11 @@ import (
 	"strings"
 )
 
+// This file decides whether the saving of a suggested tolerance (suggest.go) must be shown as "at
+// most". The saving is the number of reported divergences that the tolerance would have hidden. An
+// entry is one tolerance as YAML text, and a Remedy has the entries that one response needs
+// (remedy.go).
+
 // drifts finds the savings that the reports overstate. Every checkpoint also gives both copies the
 // same random numbers and counters. Once a tolerance saves checkpoints, such values differ in
 // responses in which they agreed.

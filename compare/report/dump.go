@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// This file arranges the two sides of a divergence, the primary's and the secondary's bytes, as the
+// lines of a hexadecimal dump. text.go and html.go print these lines.
+
 // dumpWidth is how many bytes a line of a dump shows of each side.
 const dumpWidth = 16
 

@@ -12,6 +12,11 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file masks the VM's bytes when a stored report is shown, because they may contain secrets.
+// Only what is harmless stays readable: HTTP status lines, names of headers and JSON members, and
+// times. The rest is reduced to its shape, in which a letter is a or A and a digit is 0
+// (redact.go). A view is any rendering of a report for people.
+
 // ShapeNote tells the reader of a view what it shows.
 const ShapeNote = "Of what the VM sent, only status lines, names and times are shown. Other letters are a or A, digits 0, and other bytes ?. colod report export --raw shows the bytes."
 

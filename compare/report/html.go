@@ -23,7 +23,9 @@ const (
 )
 
 // WriteHTML writes reports as one page that needs nothing else: no script, no other file, no
-// network. It has the verdict, and for each cause what to do and the newest responses.
+// network. It begins with the verdict, a sentence on what protection costs the VM
+// (Summary.Verdict). For each cause, it then shows what to do and the newest responses that
+// differed.
 func WriteHTML(w io.Writer, all []*Report, s *Summary) error {
 	p := &page{}
 	p.b.WriteString("<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n")
@@ -78,7 +80,8 @@ func (p *page) f(format string, args ...string) {
 	fmt.Fprintf(&p.b, format, safe...)
 }
 
-// hues are the colours of the dearest causes; all others share the last one.
+// hues are the CSS classes that colour the most costly causes. All other causes share the last
+// class.
 var hues = []string{"c0", "c1", "c2", "c3", "c4", "c5"}
 
 // hue is the colour of the cause that is at place i of a summary.
@@ -140,7 +143,7 @@ func (p *page) writeStep(lead string, s step) {
 	}
 }
 
-// causes writes a section for each cause, the dearest first.
+// causes writes a section for each cause, the most costly first.
 func (p *page) causes(all []*Report, s *Summary, rank map[causeKey]int) {
 	newest := make([][]*Report, len(s.Causes))
 	for _, r := range slices.Backward(all) {

@@ -2,9 +2,14 @@ package report
 
 import "encoding/binary"
 
+// This file recognizes a divergence in the headers of HTTP/2. inHTTP2 is a finder (classify.go): it
+// looks at the VM's bytes around the first difference, which is at e.At, and returns a cause and
+// whether it applies.
+
 // inHTTP2: a frame is its length in three bytes, type, flags, stream and content (RFC 9113 section
-// 4.1). Headers are packed, so that their bytes look like random ones. Another frame in front of
-// one shows that it is one, or one that follows.
+// 4.1). Headers are packed, so that their bytes look like random ones. So bytes count as a frame
+// only if another valid frame precedes them, or if they begin the evidence and a valid frame
+// follows.
 func inHTTP2(e *Evidence) (Cause, bool) {
 	for s := 0; s <= e.At; s++ {
 		for f, first := s, true; ; first = false {

@@ -6,7 +6,9 @@ import (
 	"slices"
 )
 
-// This file writes the verdict of a summary: the one step that would help the VM most.
+// This file writes the opening of a summary of divergences (summary.go): what protection costs, and
+// the one step that would help the VM most. A step is either a suggested tolerance or advice for a
+// cause (suggest.go). Steps are ranked by the time that clients have lost (weigh in serving.go).
 
 // findBestStep returns the one thing that would help most while the VM serves, and a report that
 // shows its cause. That is nil if nothing would help.

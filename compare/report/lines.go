@@ -12,10 +12,12 @@ import (
 	"colod/internal/util/lazyre"
 )
 
-// This file works out patterns for the lines of text protocols. What a number means decides whether
-// the VM remembers it, and only the server's own words around the number can show that. So a pattern
-// is as narrow as the line allows: it has the line's status, these words, the unit and the line's
-// end. All its words come from the lists here, so it never quotes a secret.
+// This file works out the patterns of tolerances for the lines of text protocols, such as a
+// duration in an IMAP status line. A tolerance is safe only for a value that the VM forgets
+// (safe.go). What a number means decides whether the VM remembers it, and only the server's own
+// words around the number can show that. So a pattern is as narrow as the line allows: it has the
+// line's status, these words, the unit and the line's end. All its words come from the lists here,
+// so it never quotes a secret.
 
 // Fields of a cause that say what a value in a line is.
 const (

@@ -6,6 +6,11 @@ import (
 	"slices"
 )
 
+// This file names the cause of a divergence in MQTT. inMQTT and inBroker are finders (classify.go):
+// each looks at the Evidence, both copies' bytes around the first difference at e.At, and returns a
+// cause and whether it applies. "Another order" (KindOrder) means that the copies have served their
+// clients in different orders.
+
 // Types of packet (MQTT 3.1.1 and 5.0, section 2).
 const (
 	mqttConnAck = 2

@@ -2,6 +2,10 @@ package report
 
 import "encoding/binary"
 
+// This file names the cause of a divergence in NFS, mostly a file's time. inNFS is a finder
+// (classify.go): it looks at the Evidence, both copies' bytes around the first difference at e.At,
+// and returns a cause and whether it applies.
+
 // inNFS names a difference in a reply of an NFS server. All of it is words of four bytes (RFC
 // 4506).
 func inNFS(e *Evidence) (Cause, bool) {

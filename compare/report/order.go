@@ -2,6 +2,10 @@ package report
 
 import "bytes"
 
+// This file recognizes a divergence in which both copies have sent the same messages in different
+// orders. inSwap is a finder (classify.go): it looks at both sides, the two copies' bytes from the
+// first difference at e.At on, and returns a cause and whether it applies.
+
 const (
 	// swapWindow bounds the bytes behind the first difference in which swapped messages are looked
 	// for.

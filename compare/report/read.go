@@ -15,6 +15,10 @@ import (
 	"time"
 )
 
+// This file reads the reports of divergences from the directory of a Store (store.go). The
+// directory has segments, which are files with one checksummed record per report (segment.go). A
+// segment's end is torn if its last record was written only in part.
+
 // Filter chooses reports. A zero value of a field excludes nothing.
 type Filter struct {
 	Since, Until time.Time

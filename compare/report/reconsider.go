@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// This file applies the present classification and advice to a stored report, which an earlier
+// release of colod may have written. A report's Remedy has the rules, the proposed tolerances, that
+// would have hidden its divergence (remedy.go). safe.go decides which rules are safe.
+
 // Reconsider replaces the outdated cause and words of a stored report, and removes its unsafe
 // rules.
 func (r *Report) Reconsider() {

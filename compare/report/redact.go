@@ -41,7 +41,8 @@ func (p Payload) Recording() error {
 	return fmt.Errorf("a recording holds all that the VM sends, and reports.payload is %s: set it to full and restart colod to record", p)
 }
 
-// Report takes out of r what must not be shown. The cause was found before.
+// Report removes from r the payload that p does not allow to be stored. The cause of r must have
+// been found before, because that needs the bytes.
 func (p Payload) Report(r *Report) {
 	if p.full() {
 		return
@@ -69,9 +70,9 @@ func (p Payload) Report(r *Report) {
 
 func (p Payload) full() bool { return p == PayloadFull || p == "" }
 
-// names says whether the cause may name its field: that of a header may be, but a member of a
-// document or a cookie may be named after a person, and what only looks like a name may be a part
-// of a value.
+// names reports whether a report may keep Cause.Field, the name of what differs. A header's name
+// may be kept. But a JSON member or a cookie may be named after a person, and what only looks like
+// a name may be a part of a value.
 func (p Payload) names(c *Cause) bool {
 	switch c.Kind {
 	case KindSession, KindHTTPCookie, KindJSONField:

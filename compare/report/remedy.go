@@ -14,6 +14,10 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file proposes tolerances, here called rules, for the response of one divergence. It tries
+// each rule on both copies' bytes with package compare, so a proposal is known to hide the
+// difference. suggest.go adds up the proposals of many reports.
+
 // Remedy is the result of trying tolerances on a response, with the code that would apply them.
 type Remedy struct {
 	Rules    []Rule `json:"rules,omitempty"`    // that together hide all differences that were seen

@@ -12,6 +12,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file defines the Report of a divergence, and builds it from a compare.Divergence. A side is
+// the output of one copy of the VM. A checkpoint "heals" a divergence by making the copies equal
+// again. In the fields, Node is the host, and Pair and Guest are the VM.
+
 // Version is the version of the schema of Report; it grows when a field changes its meaning or
 // goes. Fields may be added within a version.
 const Version = 1
@@ -120,7 +124,7 @@ type Bytes struct {
 	isMasked bool // by Conceal: the store has the bytes themselves
 }
 
-// Timing says when the two sides spoke, each by its own host's clock.
+// Timing says when the two copies sent their output, each by its own host's clock.
 type Timing struct {
 	Primary   *time.Time `json:"primary,omitempty"`
 	Secondary *time.Time `json:"secondary,omitempty"`

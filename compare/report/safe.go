@@ -7,11 +7,15 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file decides which proposed tolerances are safe. It reads each Rule (remedy.go) from its
+// Entry, the YAML text for the configuration.
+
 // A tolerance lets the copies keep different values. That is safe only for a value that the VM
 // forgets: after a takeover, clients would otherwise hold an identifier that the VM does not know.
 
-// passingHeader and passingMember match the names of the present time, and of how long a request
-// took.
+// passingHeader and passingMember match the names of HTTP headers and JSON members whose value the
+// VM forgets: the present time, and how long a request took. ruleTarget extracts from an entry the
+// header, the JSON member or the pattern that it hides.
 var (
 	passingHeader = lazyre.New(`(?i)^(date|expires|age|server-timing|x-(runtime|time|now|[a-z-]*(response|process|processing|render|service|execution)-time|[a-z-]*(duration|elapsed)(-ms)?))$`)
 	passingMember = lazyre.New(`(?i)^((server|current|response|render|query)[-_]?)?(now|time|timestamp|ts|generated([-_]?at)?|uptime|took|elapsed|duration)([-_]?(s|ms|us|ns))?$`)

@@ -7,6 +7,11 @@ import (
 	"time"
 )
 
+// This file ranks the causes of divergences by what they cost while the VM serves its clients. A
+// divergence is incidental if it comes from the start of a protection, from an ssh login, or from
+// upkeep of the network such as ARP and DHCP. A protection is the time for which the VM has one
+// secondary.
+
 // A boot and a login have few divergences, but each can hold a frame for a second. By their cost
 // alone they would hide the cause that every client of the VM's service pays for.
 
@@ -72,7 +77,7 @@ func (s *Summary) rankForPeople() *Summary {
 	return &ranked
 }
 
-// explainRanking says why a dearer cause can come later, or "" if none does.
+// explainRanking says why a more costly cause can come later, or "" if none does.
 func (s *Summary) explainRanking() string {
 	if slices.IsSortedFunc(s.Causes, func(a, b CauseCost) int { return cmp.Compare(b.Cost.lostMS(), a.Cost.lostMS()) }) {
 		return ""

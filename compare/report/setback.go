@@ -2,14 +2,16 @@ package report
 
 import "time"
 
-// SetBack adds up how far a host's clock was set back between records that followed each other. The
-// time that they cover is longer by it than their times say.
+// SetBack adds up how far a host's clock was set back between consecutive records, such as the
+// reports of divergences. The period that the records cover is longer by that sum, By, than their
+// timestamps show.
 type SetBack struct {
 	By   time.Duration
 	last time.Time
 }
 
-// leastSetBack is longer than a report may be written after later ones.
+// leastSetBack is the step backwards above which the clock counts as set back. Smaller steps are
+// normal, because a report that waits for its checkpoint can be written after newer reports.
 const leastSetBack = time.Minute
 
 // Next takes the time of the next record.

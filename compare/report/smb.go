@@ -5,6 +5,10 @@ import (
 	"encoding/binary"
 )
 
+// This file names the cause of a divergence in SMB, the protocol of Windows file shares. inSMB is a
+// finder (classify.go): it looks at both sides, the two copies' bytes around the first difference
+// at e.At, and returns a cause and whether it applies.
+
 // The header of an SMB2 message (MS-SMB2 2.2.1). Over TCP, four bytes of length come before it.
 const (
 	smbMagic     = "\xfeSMB\x40\x00"

@@ -10,6 +10,9 @@ import (
 	"colod/internal/util/segments"
 )
 
+// This file appends the reports of divergences to files, and deletes the oldest files. Each file is
+// called a segment, and segment.go has its format. read.go reads the reports.
+
 // Limits bound a Store. A zero value of a field means its default.
 type Limits struct {
 	MaxSize uint64        // bytes of all segments together; default 64 MiB, at least 128 KiB

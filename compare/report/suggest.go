@@ -10,9 +10,13 @@ import (
 	"strings"
 )
 
+// This file adds up the tolerances that were proposed for single reports (Remedy in remedy.go), and
+// says what each would have saved. A rule is a proposed tolerance, and its entry is its YAML text
+// for the configuration. A suggestion's command is the `colod set` that adds its rules.
+
 func itoa(n uint16) string { return strconv.Itoa(int(n)) }
 
-// Suggestion is a tolerance that reports speak for.
+// Suggestion is a tolerance that would have hidden some of the reported divergences.
 type Suggestion struct {
 	// Rule is the entry for the list tolerances of the configuration, as YAML.
 	Rule string `json:"rule"`

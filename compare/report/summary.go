@@ -11,6 +11,9 @@ import (
 	"colod/compare"
 )
 
+// This file adds up the reports of divergences by cause and by service, which is the port on which
+// they occurred. suggest.go adds the proposed tolerances, and text.go and html.go print the result.
+
 // Summary says what divergences cost a VM.
 type Summary struct {
 	Version int       `json:"version"`

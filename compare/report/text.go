@@ -13,6 +13,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
+// This file prints reports of divergences, their summary and the suggested tolerances for the
+// terminal. A side is the output of one copy of the VM. All text that comes from the VM passes
+// Clean (report.go), which escapes control characters.
+
 const stamp = "2006-01-02 15:04:05.000"
 
 const unpackedNote = "sent compressed, and shown unpacked"
@@ -234,8 +238,8 @@ func writeHex(b *strings.Builder, lines []dumpLine) {
 	}
 }
 
-// maxListed bounds what people get to read: causes of a summary, and suggestions. The dearest ones
-// come first.
+// maxListed bounds what people get to read: causes of a summary, and suggestions. The most costly
+// ones come first.
 const maxListed = 20
 
 func (s step) write(w io.Writer, indent string) {
@@ -345,8 +349,8 @@ func WriteSuggestions(w io.Writer, all []Suggestion) error {
 	return nil
 }
 
-// WriteUnproposed says for the dearest causes why their differences get no tolerance. The lines are
-// comments of YAML, so that they can follow the suggestions.
+// WriteUnproposed says for the most costly causes why their differences get no tolerance. The lines
+// are comments of YAML, so that they can follow the suggestions.
 func WriteUnproposed(w io.Writer, s *Summary) {
 	causes := slices.DeleteFunc(s.rankForPeople().Causes, func(c CauseCost) bool { return c.unproposed == 0 })
 	for _, c := range causes[:min(len(causes), 5)] {

@@ -5,6 +5,10 @@ import (
 	"encoding/binary"
 )
 
+// This file names the cause of a divergence in TLS, without any key. inTLS is a finder
+// (classify.go): it looks at the Evidence, both copies' bytes around the first difference at e.At,
+// and returns a cause and whether it applies.
+
 // A record is its type, the version 3.x, its length and its content (RFC 8446 section 5.1).
 const (
 	tlsHeaderLen = 5
