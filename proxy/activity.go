@@ -2,8 +2,9 @@ package proxy
 
 import "colod/internal/frame"
 
-// activity records the VM's traffic in a buffered epoch. The scheduler of checkpoints gets one
-// Talks event per epoch for each direction.
+// activity records the VM's traffic in a buffered epoch, which is a time between two checkpoints in
+// which nothing is compared and all output waits. The scheduler of checkpoints gets one Talks event
+// (proxy.go) per epoch for each direction: Sent for output, and Heard for input.
 type activity struct {
 	// reported is the traffic that was already reported in this epoch.
 	reported Talks

@@ -9,6 +9,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file learns the VM's MAC and IP addresses from its frames and from the host's bridge, and
+// shares them with the secondary's host. announce.go announces the MAC addresses after a takeover.
+
 // tags holds a frame's VLAN tags in wire format, without the priority bits. It is all zeros for an
 // untagged frame.
 type tags [8]byte

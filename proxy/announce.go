@@ -9,6 +9,9 @@ import (
 	"colod/netfilter"
 )
 
+// This file makes the network's switches learn that the VM is on this host, after a start or a
+// takeover. A station is one of the VM's MAC addresses in one VLAN (addresses.go).
+
 // announceAddresses announces the VM's new location to switches, and schedules the repetitions.
 //
 // Neighbours need nothing, because no MAC address has changed. A claim of an IP address in the VM's

@@ -7,6 +7,11 @@ import (
 	"colod/proxy/inputlog"
 )
 
+// This file makes sure that client data which was acknowledged reaches the copy that survives. The
+// primary's host tracks which mirrored segments the peer, the data path on the other host, has
+// confirmed as being in its input log (package inputlog). The secondary's host injects logged input
+// again until its copy has acknowledged it, also after a takeover. wire.go has the messages.
+
 // toLog tracks, on the primary, the client data that is in flight to the secondary's input log. The
 // data may be acknowledged to the client once that log has it.
 type toLog struct {

@@ -21,9 +21,9 @@ import (
 // whether QEMU has discarded a frame, so a datagram cannot be repeated as TCP is (late.go).
 //
 // So a primary's datagrams take a detour through the proxy, while the kernel still forwards TCP.
-// From Hold until QEMU's STOP, they wait in the detour's socket. Hold completes when the VM has the
-// datagrams that were forwarded before. Both copies then get the waiting datagrams after the
-// checkpoint.
+// From Hold (primary.go), which begins a checkpoint, until QEMU's STOP event, they wait in the
+// detour's socket. Hold completes when the VM has the datagrams that were forwarded before. Both
+// copies then get the waiting datagrams after the checkpoint.
 
 // Detour is the interface of *netfilter.Detour.
 type Detour interface {

@@ -10,6 +10,10 @@ import (
 	"colod/proxy/seqadj"
 )
 
+// This file lets a simulation run the data path. Devices is the interface to sockets and clocks,
+// Direct replaces the proxy's goroutine (thread.go), and directLink replaces the connection to the
+// other host (link.go). A turn is one pass of the proxy's loop.
+
 // Devices provides the sockets and clocks of a data path. Open uses the kernel's, and OpenDirect
 // those of a simulation.
 type Devices interface {

@@ -8,7 +8,9 @@ import (
 )
 
 // An early checkpoint saves two round trips: the primary's QEMU is asked to start it while
-// msgCkptBegin is still in flight. Two waits keep the order that the round trips would give:
+// msgCkptBegin, which announces the checkpoint to the other host's data path, is still in flight.
+// That data path answers with msgCkptReady (wire.go). Two waits keep the order that the round trips
+// would give:
 //
 //   - The secondary's relay holds back QEMU's request until the data path there has received
 //     msgCkptBegin (AwaitBegin). Otherwise it would describe a secondary that the checkpoint has

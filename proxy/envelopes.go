@@ -7,6 +7,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file saves bytes on the Link between the two hosts' data paths. Each descriptor has an
+// envelope, a hash of the frame's header fields (compare/envelope.go). The secondary's host omits
+// an envelope that repeats, if the primary's host has allowed that with msgOmitAllowed.
+
 // envelopeCache holds the envelope of the last described segment for each remainder of the flow's
 // number. A connection's envelope seldom changes, so most descriptors can leave it out. The link
 // keeps the order of messages, so the caches of its two ends are always equal.

@@ -8,6 +8,10 @@ import (
 	"colod/proxy/internal/flooded"
 )
 
+// This file connects a secondary to package flooded. When the primary's host fails, switches flood
+// the clients' TCP segments to all ports. The secondary's host keeps these segments and replays
+// them after the takeover, so clients need not retransmit them.
+
 // keepFlooded begins to keep the segments that switches flood to this host.
 func (s *secondary) keepFlooded(p *Proxy) {
 	if len(p.opt.MAC) != 6 {

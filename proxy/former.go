@@ -6,7 +6,8 @@ import (
 )
 
 // After a switchover or a takeover, switches send the clients' frames to the former primary's host
-// until the announcement reaches them. That host still mirrors the frames. Nobody repeats a datagram,
+// until the announcement of the VM's MAC addresses reaches them. That host still mirrors the frames
+// over the link, the connection between the two data paths (link.go). Nobody repeats a datagram,
 // and a client repeats a TCP segment only after 200 ms. So the new primary keeps reading the link
 // for a while.
 

@@ -7,6 +7,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file repeats the clients' TCP segments that QEMU may have discarded while it paused the
+// primary for a checkpoint.
+
 // Deaf records that the primary may have missed the input between two times: the request for a
 // checkpoint, and QEMU's STOP. QEMU discards a frame that it reads from the tap while it pauses the
 // VM (net/net.c, net_vm_change_state_handler; seen with QEMU 7.2). If its main loop is busy, that

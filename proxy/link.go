@@ -18,6 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the Link, the TLS connection to the peer, which is the data path on the other host.
+// It has the handshake, the framing of messages, and reads and writes that never block. wire.go has
+// the messages themselves.
+
 // Limits of the link between the two data paths.
 const (
 	// maxMessage bounds one message: a 64 KiB segment with its headers and virtio-net header (at
@@ -176,7 +180,8 @@ type Link struct {
 	ending sync.Mutex
 }
 
-// Hello is the dialling side's request for a link.
+// Hello is the dialling side's request for a link. It names the VM and the session, which is one
+// period of protection.
 type Hello struct {
 	VM      string // name of the VM, at most 255 bytes
 	Session uint64 // number of the session; both hosts know it from the ctl connection

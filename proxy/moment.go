@@ -47,8 +47,8 @@ func (a *asked) isClientWaiting(now int64) bool {
 }
 
 // Moment calls found at the next moment at which no client waits for a response. That moment may
-// never come. In a buffered epoch it is now, because the responses wait for the checkpoint. found
-// runs on the proxy's thread and must not block.
+// never come. In a buffered epoch, in which all output waits for the next checkpoint anyway, it is
+// now. found runs on the proxy's thread and must not block.
 func (p *Proxy) Moment(found func()) {
 	p.postCall(func() {
 		if p.pri != nil {

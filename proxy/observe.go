@@ -7,7 +7,9 @@ import (
 	"colod/compare"
 )
 
-// This file configures a session's engine, and attaches an observer to it, such as a recording.
+// This file configures a session's engine, and attaches an observer to it, such as a recording. A
+// session is one period of protection (Session in proxy.go), and each session has a new
+// compare.Engine.
 
 // makeCompareConfig returns the configuration of a session's engine.
 func (p *Proxy) makeCompareConfig(s Session, hold time.Duration) compare.Config {

@@ -6,9 +6,13 @@ import (
 	"colod/internal/frame"
 )
 
+// This file counts the clients' open requests, on which the primary is still working. The count
+// helps the driver to choose when a checkpoint begins. The end of a connection with the lower port
+// is taken to be the server.
+
 // openRequests tracks the TCP requests that the primary has not answered, indexed by the low byte
-// of the client's port. The type asked differs in that it also counts responses that wait for their
-// release.
+// of the client's port. The type asked (moment.go) differs in that it also counts responses that
+// wait for their release.
 type openRequests struct {
 	last  [256]int64 // when the newest part of the request arrived; 0 if there is none
 	count atomic.Int32

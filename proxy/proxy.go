@@ -22,6 +22,11 @@ import (
 	"colod/proxy/seqadj"
 )
 
+// This file has the Proxy with its options, events and statistics, and one turn of its loop. The
+// thread is the goroutine that runs the loop (thread.go), and the peer is the data path on the
+// other host. A rewritten or adjusted connection has survived a takeover, so its sequence numbers
+// are translated (package seqadj). doc.go defines the buffered epoch.
+
 // Path controls the kernel's filters between the VM's tap and the uplink.
 type Path interface {
 	SetMode(netfilter.Mode) error
@@ -159,7 +164,7 @@ func (r role) String() string {
 
 // Proxy is the data path of one network card of a VM, on one host.
 type Proxy struct {
-	// opt is the configuration. It does not change after Open.
+	// opt is the configuration. Only Reconfigure changes it after Open, on the thread.
 	opt Options
 	// dev provides the sockets and the clocks.
 	dev Devices
@@ -473,8 +478,9 @@ func (p *Proxy) runHousekeeping() {
 		p.becomeMuted()
 	}
 	empty := p.expireAdjusted()
-	// A timestamp floor may last for minutes, but a release cannot wait so long. The usual TCP clocks
-	// have passed their floors by kernelAt.
+	// A timestamp floor may last for minutes, but `colod release`, which needs the kernel to
+	// forward the traffic, cannot wait so long. The usual TCP clocks have passed their floors by
+	// kernelAt.
 	if p.role == roleUnprotected && p.mode != netfilter.Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
 		if err := p.returnToKernel(); err != nil {

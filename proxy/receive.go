@@ -7,6 +7,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file decodes and handles the messages from the peer, the data path on the other host.
+// wire.go lists the messages with their fields. primary.go and secondary.go explain the state that
+// the messages change.
+
 // readLink handles the messages that the peer has sent. It reports whether anything arrived or the
 // link failed.
 func (p *Proxy) readLink() bool {

@@ -13,9 +13,9 @@ const (
 	defaultHoldMax = 200 * time.Millisecond
 )
 
-// Reconfigure replaces HoldMin, HoldMax and Tolerances of the options. A comparison that is under
-// way gets them at the end of the next checkpoint, when no frame waits for a decision by the old
-// rules.
+// Reconfigure replaces the bounds of the comparison timeout (HoldMin, HoldMax) and the Tolerances
+// in the options. A comparison that is under way gets them at the end of the next checkpoint, when
+// no frame waits for a decision by the old rules.
 func (p *Proxy) Reconfigure(holdMin, holdMax time.Duration, tolerances []compare.Tolerance) {
 	p.postCall(func() {
 		p.opt.HoldMin, p.opt.Tolerances = cmp.Or(holdMin, defaultHoldMin), tolerances
@@ -31,7 +31,7 @@ func (r *primary) applyOptions(p *Proxy) {
 	if !r.outdated {
 		return
 	}
-	r.applyDecisions(p)       // its results count rules by their old places
+	r.applyDecisions(p)       // pending results refer to the old tolerances by index
 	r.engine.SetObserver(nil) // a recording has the old options in its header, so it ends here
 	r.outdated, r.min, r.max = false, p.opt.HoldMin, p.opt.HoldMax
 	r.budget = min(max(r.budget, r.min), r.max)

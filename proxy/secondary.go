@@ -16,6 +16,11 @@ import (
 	"colod/proxy/seqadj"
 )
 
+// This file is the data path on the secondary's host. It injects the mirrored input, describes the
+// output, follows checkpoints, and promotes the copy in a takeover. The peer is the data path on
+// the primary's host, and wire.go has its messages. STOP and RESUME are QEMU's events for a pause
+// and its end. A sequence space is one copy's or the client's view of a connection's TCP numbers.
+
 // secondary is the state of a data path in roleSecondary. Its copy of the VM receives the same
 // input as the primary, but its output does not reach the network.
 type secondary struct {

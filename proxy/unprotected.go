@@ -7,7 +7,11 @@ import (
 	"colod/proxy/seqadj"
 )
 
-// This file has the data path of an unprotected VM, and of a copy that Mute has blocked.
+// This file has the data path of an unprotected VM, and of a copy that Mute has blocked. The path
+// is the kernel's filters between tap and uplink: in mode Pass the kernel forwards all frames, in
+// Steal the proxy forwards the output, and in StealBoth the input too (netfilter.Mode). A rewritten
+// connection has survived a takeover, and needs the proxy to translate its sequence numbers
+// (package seqadj).
 
 // kernelAfter is how long (ns) the proxy keeps forwarding frames after the VM became unprotected,
 // before it returns the traffic to the kernel. The switch takes some milliseconds, and protection
@@ -83,7 +87,8 @@ func (p *Proxy) returnToKernel() error {
 }
 
 // returnOutputToKernel switches the path to Pass. Each frame of the VM leaves exactly once: the
-// seam shows which of the captured frames the kernel has also forwarded.
+// seam, a socket that watches the uplink (afpacket.Seam), shows which of the captured frames the
+// kernel has also forwarded.
 func (p *Proxy) returnOutputToKernel() error {
 	if p.tapRX == nil || p.upTX == nil {
 		return p.setMode(netfilter.Pass) // the proxy has captured nothing

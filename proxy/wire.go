@@ -9,6 +9,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file encodes the messages between the two hosts' data paths, and receive.go handles them.
+// Most of them carry a type of compare/types.go. In the messages that begin with msgCkpt, n is the
+// number of a checkpoint. ktime is the kernel's timestamp of a frame.
+
 // The kinds of message on the link. A message consists of its length (4 bytes, counting the kind),
 // its kind (1 byte), and fields in network byte order. The comments list the fields.
 const (

@@ -2,6 +2,9 @@ package inputlog
 
 import "slices"
 
+// This file keeps the unused buffers of the input log, whose entries each hold a copy of a client's
+// frame (inputlog.go).
+
 // spareSizes are the capacities of buffers, in bytes. They fit the common frames and the longest.
 var spareSizes = [...]int{128, 256, 512, 1024, 1664, 4096, 16384, 69632}
 

@@ -10,6 +10,9 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
+// This file makes and configures network devices inside an NS, a test's own network namespace
+// (netns_linux.go). A failure ends the test.
+
 // Veth joins two namespaces (or one with itself) by a veth pair with the given device names, both
 // up, without IPv6 autoconfiguration.
 func Veth(a *NS, aName string, b *NS, bName string) {

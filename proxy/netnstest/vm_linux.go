@@ -44,14 +44,14 @@ type VMConfig struct {
 	Tags []uint32
 }
 
-// NewVM attaches a stand-in to a tap of host; its network stack is that of the namespace vm. The
+// NewVM attaches a stand-in to a tap of host; its network stack is that of the namespace vmNS. The
 // stand-in is detached when the test ends.
 func NewVM(host, vmNS *NS, c VMConfig) *VM {
 	host.t.Helper()
 	device := cmp.Or(c.Device, VMDevice)
 	v := &VM{tags: c.Tags}
 	host.Must(func() (err error) {
-		// Who made the tap has closed it, but a program that this process started at the same
+		// The tap's creator has closed it, but a program that this process started at the same
 		// moment has a copy until its exec.
 		for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 			if v.host, err = afpacket.OpenTap(c.Tap, afpacket.OffloadTSO); !errors.Is(err, unix.EBUSY) || time.Now().After(end) {

@@ -5,7 +5,9 @@ import "colod/internal/frame"
 // A client drops a segment whose timestamp is older than one that it has seen (PAWS, RFC 7323
 // section 5). After a takeover, that would hit the frames that the secondary has kept, because the
 // former primary's last acknowledgement is often newer. The client would then wait for the VM's
-// retransmission timer. So the VM's timestamps are raised to a floor until its clock passes it.
+// retransmission timer. So the VM's timestamps are raised to a floor until its clock passes it. The
+// client's space means the timestamps as the client sees them, after the connection's offset is
+// added (Table in seqadj.go).
 
 const (
 	// floorTime is how long (ns) a floor is kept that no segment has needed.

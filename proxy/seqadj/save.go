@@ -10,6 +10,10 @@ import (
 	"colod/internal/frame"
 )
 
+// This file encodes the Table of connections whose sequence numbers are rewritten since a takeover
+// (seqadj.go), so that they also survive a restart of colod. A floor is the lowest TCP timestamp
+// that a connection may send (floor.go).
+
 // A saved table consists of a 16-byte header (magic, version, number of entries), entries of
 // entryLen bytes in any order, and the CRC-32 (IEEE) of all before it. Numbers are big endian.
 const (

@@ -11,6 +11,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file builds the socket filter with which a Keeper (keeper.go) receives only the TCP segments
+// for the VM, out of all traffic on a port of the bridge.
+
 // maxAddresses bounds the MAC addresses of one filter. While the kernel replaces a filter, both
 // count against net.core.optmem_max. With its older default of 20,480 bytes, 43 addresses are too
 // many.

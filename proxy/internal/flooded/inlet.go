@@ -5,11 +5,13 @@ import (
 	"sync"
 )
 
-// inlet is the way by which kept frames arrive at an outer port again. Its zero value is ready.
+// inlet is a temporary tap by which the frames that a Keeper (keeper.go) has kept for a takeover
+// arrive at an outer port again. An outer port is a port of the bridge that leads out of the host.
+// Its zero value is ready.
 //
 // To make it, the kernel holds a lock for milliseconds that takeovers need. So it is made for the
-// port's first kept frame, which comes a heartbeat timeout before them. A host to which no switch
-// floods has none.
+// port's first kept frame, which comes a heartbeat timeout before the takeovers. A host to which no
+// switch floods has none.
 type inlet struct {
 	isPrepared bool // guarded by Keeper.mu
 	opening    sync.WaitGroup

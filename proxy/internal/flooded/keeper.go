@@ -4,10 +4,10 @@
 // for them. The other host's bridge drops those, because it has learned the VM's address on the
 // port by which they arrive. Clients would retransmit them after 0.4 s, and a SYN after 1 s.
 //
-// A [Keeper] copies these frames from the bridge's outer ports. After the takeover it lets them
-// arrive at the same ports again. To the bridge, the firewall and the VM they are frames that the
-// network has delayed. While the primary lives, switches send nothing for the VM to this host, and
-// the Keeper's goroutines sleep.
+// A [Keeper] copies these frames from the bridge's outer ports, which lead out of the host. After
+// the takeover it lets them arrive at the same ports again. To the bridge, the firewall and the VM
+// they are frames that the network has delayed. While the primary lives, switches send nothing for
+// the VM to this host, and the Keeper's goroutines sleep.
 package flooded
 
 import (

@@ -16,8 +16,9 @@ import (
 // socketBuffer holds the frames that arrive until a port's goroutine runs, in bytes.
 const socketBuffer = 1 << 20
 
-// port is a packet socket on an outer port of the bridge. A bond or a VLAN device is a port like
-// any other: the socket sees what that device hands to the bridge.
+// port is a packet socket on an outer port of the bridge, which is one that leads out of the host.
+// A Keeper (keeper.go) reads from it the VM's segments that a switch has flooded. A bond or a VLAN
+// device is a port like any other: the socket sees what that device hands to the bridge.
 type port struct {
 	index    int
 	rx       *afpacket.RX

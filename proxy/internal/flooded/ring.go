@@ -1,5 +1,8 @@
 package flooded
 
+// This file has the ring buffer in which a Keeper (keeper.go) stores the clients' TCP segments
+// until a takeover. They come from the bridge's outer ports, which lead out of the host.
+
 // Limits of one ring. The segments must fit into the queue of the VM's tap, which has 4,000 places.
 const (
 	maxSegments = 2048

@@ -7,6 +7,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file chooses which kept segments are replayed after a takeover. They are the clients' TCP
+// segments that a switch has flooded to the secondary's host (keeper.go).
+
 // maxAge is how old a segment may be at the takeover. It covers the heartbeat timeout of hosts with
 // bonds (1.5 s) and a slow witness. TCP allows for delays of two minutes (RFC 9293 section 3.4.2).
 const maxAge = int64(5 * time.Second)
@@ -14,9 +17,9 @@ const maxAge = int64(5 * time.Second)
 // selectSegments returns the segments in all that a client may be waiting for, in their order.
 //
 // A switch also floods while the primary lives, for example after it has forgotten a quiet VM. So
-// only segments that have arrived after since count. An earlier segment could do harm: a SYN
-// confuses the host's connection tracking, and with SYN cookies, old data opens its connection
-// again.
+// only segments that have arrived after since count, which is the time up to which the primary is
+// known to have had its input. An earlier segment could do harm: a SYN confuses the host's
+// connection tracking, and with SYN cookies, old data opens its connection again.
 func selectSegments(all []segment, since, now int64) (wanted []segment) {
 	// Each port has its own copies, because the bridge may accept those of only one.
 	type flow struct {
