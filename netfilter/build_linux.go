@@ -13,6 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file does the work of Open: it creates or adopts the devices and filters of a Path, which
+// joins a VM's tap to the bridge. The uplink is one end of a veth pair, and the port is the other
+// end, on the bridge. A device's alias marks its owner. Each change is first written to the journal
+// (journal_linux.go), so that it can be undone.
+
 // build looks at what is there, refuses what must not be touched, and makes the rest.
 func (p *Path) build() error {
 	c := &p.cfg
@@ -102,7 +107,7 @@ func (p *Path) build() error {
 	p.client = hook{c.Uplink, uint32(uplink.Attrs().Index), uint32(tap.Attrs().Index)}
 	first := Mute
 	if !mine && onBridge {
-		first = Pass // it speaks already, past us
+		first = Pass // the VM already uses the bridge directly, and must keep its network
 	}
 	if err := p.adoptRules(tap, first); err != nil {
 		return err
@@ -340,8 +345,8 @@ func (p *Path) takeTap(tap netlink.Link) (netlink.Link, error) {
 	return tap, nil
 }
 
-// adoptRules takes over the filters that are there; where they are not those of a mode, it sets the
-// first one.
+// adoptRules takes over the filters that are there; if they are not those of any mode, it sets the
+// mode first.
 func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 	if tap.Attrs().Alias == adoptedAlias(p.cfg.Owner) || p.before() != nil {
 		if err := p.record.record(step{Undo: undoClsact, Link: p.cfg.Tap, Index: tap.Attrs().Index}); err != nil {
@@ -377,7 +382,7 @@ func (p *Path) adoptRules(tap netlink.Link, first Mode) error {
 	return p.setMode(first)
 }
 
-// before is what the tap was before us; nil if we made it.
+// before returns the settings that the tap had before it was adopted, or nil if colod made the tap.
 func (p *Path) before() *setting {
 	for _, s := range p.record.steps {
 		if s.Undo == undoRestore {

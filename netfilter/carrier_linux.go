@@ -10,6 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file checks whether clients can reach a VM's bridge: at least one port that leads out of the
+// host must have a carrier, that is, a working link. A Path (path_linux.go) joins one tap to that
+// bridge.
+
 // ErrNoCarrier says that no client can reach a bridge: all its ways out of the host are without a
 // carrier.
 var ErrNoCarrier = errors.New("no carrier to the clients")
@@ -74,8 +78,8 @@ type rank int
 
 const (
 	inside  rank = iota // VMs, colod's own ports, and devices that end on this host
-	perhaps             // a veth into another namespace: mostly a container, but the network card of a host that is one itself
-	outside
+	perhaps             // a veth into another namespace: to a container, or out of a host that is a container
+	outside             // a network card, or any other device that is taken to lead out
 )
 
 // carrier looks at the ports of a bridge that lead out of the host.

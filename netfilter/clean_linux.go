@@ -11,6 +11,10 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
+// This file removes the devices and filters that a killed colod has left. A path is the devices and
+// filters between one tap and the bridge, and its journal lists how to undo them
+// (journal_linux.go). The owner, such as a VM's name, is in the alias that marks each device.
+
 // Clean removes, in the calling thread's network namespace, what ended processes of an owner have
 // left: the paths of their journals in dir (empty means DefaultDir), and devices with the owner's
 // mark that no journal tells of. It returns what it removed, in words. Paths which a running

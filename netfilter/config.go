@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Config describes the path of one network card of a VM. All devices are those of the network
-// namespace of the thread that calls Open.
+// Config describes the path of one network card of a VM: the devices and tc filters between its tap
+// and the bridge. All devices are those of the network namespace of the thread that calls Open.
 type Config struct {
 	// Bridge is the bridge which clients are reached by. It must exist; nothing of it is changed
 	// but for one port more.
@@ -29,14 +29,15 @@ type Config struct {
 	// Owner is the name under which devices are marked (by their alias) and found again, such as
 	// the VM's name: 1 to 200 printable characters.
 	Owner string
-	// Dir holds lock and journal; empty means DefaultDir.
+	// Dir holds the path's lock and its journal of changes to undo (journal_linux.go); empty means
+	// DefaultDir.
 	Dir string
 	// Running allows a tap which is not ours and has a reader: the VM is running already. The tap
 	// must not be the port of a bridge.
 	Running bool
 	// FromBridge allows such a tap to be a port of Bridge: the tap is taken out of the bridge, and
-	// the path begins as Pass, so that the VM's connections continue. Remove and HandOver make the
-	// tap a port again.
+	// the path begins in mode Pass, in which the kernel forwards all frames, so that the VM's
+	// connections continue. Remove and HandOver make the tap a port again.
 	FromBridge bool
 }
 

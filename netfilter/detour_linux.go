@@ -11,7 +11,8 @@ import (
 )
 
 // Detour takes the VM's input other than TCP out of the kernel's way, so that the caller can delay
-// it. A filter on the tap's egress redirects those frames to a device of their own, where they are
+// it. The proxy does that during a checkpoint, when QEMU would discard the input (proxy/detour.go).
+// A filter on the tap's egress redirects those frames to a device of their own, where they are
 // dropped after packet sockets have seen them. Each frame meets the filter once, so it reaches
 // either the tap or that device, also while the filter is added or removed.
 //

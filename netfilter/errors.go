@@ -14,7 +14,8 @@ var (
 	// ErrMissing says that something which colod does not make (the bridge, /dev/net/tun) does not
 	// exist.
 	ErrMissing = errors.New("does not exist")
-	// ErrGone says that a device of an open path was deleted. Remove and Open make the path anew.
+	// ErrGone says that a device of an open path was deleted. Remove and Open make the path, the
+	// devices between a VM's tap and the bridge, again.
 	ErrGone = errors.New("was deleted")
 	// ErrUnsupported says that the kernel lacks a feature; Probe names all that are missing.
 	ErrUnsupported = errors.New("the kernel has no such feature")

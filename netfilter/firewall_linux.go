@@ -8,6 +8,10 @@ import (
 	"colod/netfilter/firewall"
 )
 
+// This file checks two things of the host that can keep clients from a VM on a bridge: the
+// firewall, whose rules package firewall follows, and the wait that the spanning tree protocol
+// (STP) imposes on a new port.
+
 // Firewall says what the host's firewall does to a VM on a bridge, in the calling thread's network
 // namespace. An empty name stands for a bridge that has no rules of its own.
 func Firewall(bridge string) ([]firewall.Finding, error) {

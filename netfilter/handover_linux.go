@@ -9,6 +9,10 @@ import (
 	"github.com/vishvananda/netlink/nl"
 )
 
+// This file gives a running VM's network back to the bridge, for a VM that leaves colod. While the
+// Path (path_linux.go) exists, the tap is not on the bridge: filters join it to the uplink, a veth
+// whose other end is the bridge's port.
+
 // HandOver ends the path and leaves the VM its network: the tap becomes a port of the bridge
 // itself, with the settings of the uplink's port, and the filters and the uplink are removed. It is
 // for a VM that is to keep running without colod, and the kernel must carry its frames (mode Pass).
@@ -76,7 +80,7 @@ func (p *Path) HandOver() error {
 }
 
 // Join lets the tap wait on the bridge for HandOver, and says whether it has waited long enough.
-// The path goes on to work. A change to another mode than Pass takes the tap out again.
+// The path keeps working. A change to another mode than Pass takes the tap out again.
 func (p *Path) Join() (ready bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,9 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenInlet returns a writer whose frames arrive at an outer port, as if from its wire. So the
-// bridge decides who gets them, by its VLANs, its ports' settings and the host's firewall. Each
-// Write takes one frame with its virtio-net header. See [Path.WatchOuterPorts] for the index.
+// OpenInlet returns a writer whose frames arrive at an outer port, a port of the bridge that leads
+// out of the host, as if from its wire. After a takeover, the proxy replays the clients' flooded
+// segments through it. So the bridge decides who gets them, by its VLANs, its ports' settings and
+// the host's firewall. Each Write takes one frame with its virtio-net header. See
+// [Path.WatchOuterPorts] for the index.
 //
 // The writer is a tap with a redirect. It is not persistent, so it needs no entry in the journal:
 // the kernel removes it at Close, or when the process dies.

@@ -12,6 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the journal of a path, which is the devices and filters between a VM's tap and the
+// bridge. The journal is a file of JSON lines that say how to undo each change, even after colod
+// was killed. Its lock lets only one process work on the path.
+
 // DefaultDir holds the locks and journals of paths, unless Config.Dir says otherwise. It should not
 // outlive a reboot, as the devices do not.
 const DefaultDir = "/run/colod/netfilter"

@@ -8,6 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file reads the bridge's forwarding database. From it, the proxy learns the MAC addresses
+// that the VM has used while the proxy did not see its frames.
+
 // Learned is a MAC address in a bridge's forwarding database.
 type Learned struct {
 	MAC    [6]byte

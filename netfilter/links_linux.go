@@ -21,14 +21,16 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// This file finds, makes, configures and deletes a path's network devices.
+// This file finds, makes, configures and deletes the network devices of a Path: the VM's tap, and
+// the veth pair of uplink and bridge port.
 
 // TxQueueLen is the length of the tap's queue, in frames: as many as the VM can leave unread for a
 // moment (a checkpoint of some milliseconds at 500,000 frames a second) before frames for the VM
 // are lost.
 const TxQueueLen = 4000
 
-// alias marks a device as the path's: made by it, or adopted.
+// madeAlias and adoptedAlias return the alias that marks a device as made by the owner's path, or
+// as adopted by it.
 func madeAlias(owner string) string    { return mark + ":" + owner }
 func adoptedAlias(owner string) string { return mark + ":" + owner + ":adopted" }
 
@@ -403,7 +405,7 @@ func (l *links) settings(link netlink.Link) (*setting, error) {
 
 func ipv6Switch(dev string) string { return "/proc/sys/net/ipv6/conf/" + dev + "/disable_ipv6" }
 
-// quiet keeps the host from speaking on a device: no IPv6. Where the switch cannot be written (a
+// quiet keeps the host from sending on a device: no IPv6. Where the switch cannot be written (a
 // container), at least no address is made.
 func (l *links) quiet(link netlink.Link) error {
 	name := link.Attrs().Name
@@ -420,7 +422,8 @@ func (l *links) quiet(link netlink.Link) error {
 // addrGenNone is IN6_ADDR_GEN_MODE_NONE of linux/if_link.h.
 const addrGenNone = 1
 
-// set changes a device with netlink and names it if that fails.
+// set wraps the error of a change to a device in an Error that names the device. It returns nil if
+// err is nil.
 func set(op, device string, err error) error {
 	if err != nil {
 		return &Error{Op: op, Device: device, Err: err}

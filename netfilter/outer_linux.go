@@ -11,6 +11,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file finds the outer ports of the VM's bridge, which are those that lead out of the host. A
+// secondary's host listens on them for the segments that switches flood (proxy/internal/flooded).
+// The function way in carrier_linux.go ranks how surely a port leads out.
+
 // outerPortsDelay is how long WatchOuterPorts waits after a change. Changes come in crowds, and a
 // list of all devices competes with other VMs' takeovers for the kernel's lock.
 const outerPortsDelay = time.Second

@@ -14,6 +14,11 @@ import (
 	"colod/internal/sys/osthread"
 )
 
+// This file opens a Path, changes its Mode, and removes it. A path has two hooks, the ingress of
+// the tap and that of the uplink, each with tc filters. An open hook redirects every frame to the
+// other device, and a closed hook drops it. The journal, Path.record, lists how to undo each change
+// (journal_linux.go). The owner is the name that marks the devices (Config.Owner).
+
 // Path is the way between a VM's tap and the bridge. Its methods may be called by many goroutines,
 // on any thread.
 type Path struct {
@@ -285,8 +290,9 @@ func (p *Path) Remove() error {
 	return p.undo()
 }
 
-// Leave is Remove, but for the uplink with its port on the bridge: the owner's next path takes them
-// over, on another tap. A new port would carry nothing for half a minute on a bridge with STP.
+// Leave is Remove, except that the uplink and its port on the bridge stay: the owner's next path
+// takes them over, on another tap. A new port would carry nothing for half a minute on a bridge
+// with STP.
 func (p *Path) Leave() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

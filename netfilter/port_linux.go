@@ -18,6 +18,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file reads, sets and moves what a Linux bridge keeps for a port: settings, VLANs, learned
+// addresses and multicast groups. When colod adopts a VM, the uplink's port replaces the VM's tap
+// on the bridge and must get all of these. HandOver moves them back. links (links_linux.go) is the
+// netlink connection.
+
 // port is what a bridge keeps for one of its ports, and loses when the port goes: it moves with the
 // VM from the tap to the uplink's port, and back.
 type port struct {

@@ -11,6 +11,10 @@ import (
 	"colod/internal/sys/osthread"
 )
 
+// This file tests whether the kernel can make a Path, the tap, veth pair and tc filters that join a
+// VM to its bridge. A verdict is what a filter does with a frame, and a form is one of the tc
+// classifiers that can express it (rules_linux.go).
+
 // Feature is one thing a path needs of the kernel.
 type Feature struct {
 	Name   string

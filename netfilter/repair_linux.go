@@ -8,14 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file repairs a Path, the devices and filters between a VM's tap and the bridge, after
+// another program has changed them. A restart of the host's network is an example.
+
 // Repair puts back what others have taken of the path: its port on the bridge, with the settings
 // that it had at the start, the uplink, and the filters. Of a path that is whole it only raises the
 // MTU. fresh says that the uplink is a new device, so that sockets on it have to be opened again.
 // did says in words what was done, "" if nothing was.
 //
 // A tap that was deleted cannot come back, as its VM has lost it (ErrGone). Without the bridge
-// there is nothing to be a port of (ErrMissing). A bridge that was only renamed goes on to serve
-// the VM. A tap that is down stays so.
+// there is nothing to be a port of (ErrMissing). A bridge that was only renamed keeps serving the
+// VM. A tap that is down stays so.
 func (p *Path) Repair() (did string, fresh bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

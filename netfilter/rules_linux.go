@@ -12,6 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file adds, reads and removes the tc filters, also called rules, between a VM's tap and the
+// uplink. They are on a hook, the ingress of one of these devices. An open hook redirects every
+// frame to the other device, and a closed hook drops it. doc.go explains the order of the changes.
+
 // Priorities of our filters: a drop goes before a redirect, so that adding it closes a hook, and
 // taking it away opens a hook on which a redirect waits.
 const (

@@ -10,8 +10,8 @@ import (
 )
 
 // Watch calls changed after devices, bridge ports, qdiscs or filters of the calling thread's
-// network namespace have changed, until stop is called. It is for whoever looks what has changed:
-// the kernel may leave notices out, and then one call stands for all of them.
+// network namespace have changed, until stop is called. The caller must find out itself what has
+// changed, because the kernel may drop notices, and then one call stands for all of them.
 func Watch(changed func()) (stop func(), err error) {
 	s, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_TC)
 	if err != nil {
