@@ -15,8 +15,11 @@ import (
 	"colod/qmp"
 )
 
-// accelVerdict is the result of one attempt, kept until the machine is started
-// again.
+// This file chooses QEMU's accelerator for a lab: KVM where it works, and otherwise TCG, which is
+// QEMU's emulator.
+
+// accelVerdict is the result of one attempt to start a kernel under KVM. It is cached until this
+// machine reboots, which changes the boot ID in Boot.
 type accelVerdict struct {
 	Boot  string `json:"boot"`
 	Accel string `json:"accel"`

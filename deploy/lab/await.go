@@ -14,8 +14,8 @@ import (
 // copied.
 const patience = 3 * time.Minute
 
-// AwaitState returns once the VM is in the given state, and tells of the states on the way and of
-// long copies.
+// AwaitState returns once the VM is in the given state, and reports the states on the way, and the
+// progress of long disk copies.
 func (l *Lab) AwaitState(ctx context.Context, want string) error {
 	return l.awaitState(ctx, want, l.progress)
 }
@@ -50,10 +50,10 @@ type diskCopy struct {
 	told time.Time
 }
 
-// tellEvery is the time between two words on a long copy.
+// tellEvery is the time between two progress messages about a long disk copy.
 const tellEvery = 10 * time.Second
 
-// advanced reports whether a copy has come further, and tells of that now and then.
+// advanced reports whether a copy has come further, and prints its progress now and then.
 func (c *diskCopy) advanced(st *Status, progress func(string)) bool {
 	if st.Disks == nil || st.Disks.Copying == nil {
 		c.told = time.Now()

@@ -9,7 +9,9 @@ import (
 	"colod/deploy/lab/line"
 )
 
-// DelayedWire delays the frames between the hosts a and b, on a line in this process.
+// DelayedWire delays the frames between the hosts a and b, through a line in this process. A line
+// is an emulated link between two taps (package line), and a splice is its place in the lab's
+// switch (line.go).
 type DelayedWire struct {
 	lab  *Lab
 	line *line.Line

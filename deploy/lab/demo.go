@@ -21,7 +21,10 @@ import (
 	"colod/internal/util/usertext"
 )
 
-// Client prepares a session of checking clients on the client host.
+// This file is "colod lab demo", which kills the primary's QEMU while clients check every byte.
+
+// Client starts one checking client for each load. The session is their process, which runs in the
+// lab's network namespace for clients.
 func (l *Lab) Client(ctx context.Context, loads []client.Load) (*client.Session, error) {
 	for i := range loads {
 		if loads[i].Host == "" {
@@ -53,7 +56,7 @@ type Summary struct {
 	Lost        int64           `json:"bytes_lost"`
 	Repeated    int64           `json:"bytes_repeated"`
 	Corrupt     int64           `json:"bytes_corrupt"`
-	GapMS       float64         `json:"gap_ms"` // longest wait of a client from the kill to the next thing it heard
+	GapMS       float64         `json:"gap_ms"` // longest wait of a client from the kill to its next response
 	PauseMS     float64         `json:"longest_pause_ms"`
 	TakeoverMS  float64         `json:"takeover_ms"` // from the kill until the other host is the primary
 	Checkpoints api.Checkpoints `json:"checkpoints"`

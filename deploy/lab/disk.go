@@ -11,6 +11,8 @@ import (
 	"colod/coordinator/config"
 )
 
+// This file makes the disk images of a lab's VM, and lists them for the hosts' configuration files.
+
 // Disk is a further disk of the VM, which nothing in it uses by itself: /dev/vdb and so on.
 type Disk struct {
 	Size string `json:"size"` // such as "64M"
@@ -19,8 +21,8 @@ type Disk struct {
 	// disk in its own directory, where it is made.
 	Image string `json:"image,omitempty"`
 	// Unformatted leaves a replicated disk without a file system, so that it may have any size.
-	// Only such a disk can have the next two fields. A native VM gets it too, and so does host b
-	// of a bare lab.
+	// Only such a disk can have the next two fields. A VM without colod (Options.Native) gets it
+	// too, and so does host b of a lab without daemons (Options.Bare).
 	Unformatted bool   `json:"unformatted,omitempty"`
 	Format      string `json:"format,omitempty"` // "raw" or "qcow2"; "raw"
 	From        string `json:"from,omitempty"`   // a raw image of the same size with its content; "": zeros

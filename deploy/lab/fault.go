@@ -16,6 +16,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file causes and repairs the faults of "colod lab fault", whose help text in command.go
+// explains each kind. A wire is a host's cable to one network of the lab's switch (topology.go). A
+// member is one etcd process of the witness. The faults of disks and processors are in sick.go.
+
 // The kinds of faults.
 const (
 	KillQEMU     = "kill-vm"
@@ -62,8 +66,8 @@ type Fault struct {
 	Member string
 	// For is how long a blip lasts; 1 s if it is 0.
 	For time.Duration
-	// Disk that gets sick; ImagesDisk if it is empty. Delay is what a slow one takes for a write;
-	// 200 ms if it is 0.
+	// Disk is the host's disk that a fault of disks hits; ImagesDisk if it is empty. Delay is what
+	// a slow one takes for a write; 200 ms if it is 0.
 	Disk  string
 	Delay time.Duration
 }
@@ -223,8 +227,7 @@ func (l *Lab) signalColod(host string, sig syscall.Signal, did string) (string, 
 	return fmt.Sprintf("%s colod (process %d) of host %s; its VM keeps running", did, pid, host), nil
 }
 
-// sendSignal sends a signal and, if it is the one that stops, returns when the process stands
-// still.
+// sendSignal sends a signal and, if it is the one that stops, returns when the process is stopped.
 func sendSignal(pid int, sig syscall.Signal) error {
 	if sig == syscall.SIGSTOP {
 		return procstat.Freeze(pid)
@@ -264,7 +267,8 @@ func (l *Lab) endHost(ctx context.Context, host string, silent func() error) err
 	for _, n := range l.hostNetworks() {
 		keep = append(keep, n.end)
 	}
-	// All stand still at once; nobody is to see that wires and processes go one after the other.
+	// All processes are stopped first, so that no other host sees wires and processes fail one
+	// after the other.
 	for _, pid := range pidsIn(netnsInode(l.ns(host))) {
 		_ = syscall.Kill(pid, syscall.SIGSTOP) // it may have ended
 	}
@@ -406,8 +410,8 @@ func (l *Lab) Rejoin(ctx context.Context, host string) error {
 // healedWires is the whole result of a heal that had to thaw or start nothing.
 const healedWires = "repaired the wires"
 
-// heal mends the wires and sick parts, thaws what is frozen and starts what is not running,
-// the witness's members too. The daemons rebuild the protection by themselves.
+// heal repairs the wires and the faults of sick.go, thaws what is frozen and starts what is not
+// running, the witness's members too. The daemons rebuild the protection by themselves.
 func (l *Lab) heal(ctx context.Context, host string) (string, error) {
 	said := []string{healedWires}
 	for _, m := range l.Members() {

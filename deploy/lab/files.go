@@ -17,6 +17,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file connects tests and benchmarks to the large files in the lab's VM. The VM writes, reads
+// and checks these files on request, as a load on its memory and its disk
+// (workload/guest/files.go).
+
 // DiskFile is the file that Options.DiskFile puts on the VM's disk.
 var DiskFile = client.File{Place: guest.OnDisk, Number: 1}
 

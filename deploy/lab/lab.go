@@ -97,14 +97,14 @@ type Options struct {
 	Quota int64 `json:"Quota"`
 	// Timeout of heartbeats: colod's default if it is 0.
 	Timeout time.Duration `json:"Timeout"`
-	// Hold is the lower bound of the hold budget: with a long one differences are
-	// found before the slower copy's silence. 0: as usual.
+	// Hold is the shortest comparison timeout (hold.min). With a long timeout, colod finds a real
+	// difference before it stops waiting for the slower copy. 0: the lab's default.
 	Hold time.Duration `json:"Hold"`
 	// FileSystems, "ext4" or "xfs", are given to the hosts in turn, for their images and their
 	// state_dir. The fault CutPower needs them.
 	FileSystems []string `json:"FileSystems"`
 	// Frail gives each host one disk for its images and one for its state_dir instead, which can
-	// get sick.
+	// become slow, hang, fill up or fail.
 	Frail bool `json:"Frail"`
 	// Defaults gives the daemons what colod ships with and the lab otherwise eases: TLS for state
 	// and disks, etcd, and the default comparison timeout for an emulated VM too.
@@ -114,9 +114,11 @@ type Options struct {
 	Unaided bool `json:"Unaided"`
 	// Wire is the rate of the wire between the hosts a and b, as tc has it: "1gbit"; "": no limit.
 	Wire string `json:"Wire"`
-	// Line puts the client behind a line with these settings, as [line.Parse] reads them; "": none.
+	// Line puts the client behind a slow or lossy link with these settings, as [line.Parse] reads
+	// them; "": none.
 	Line string `json:"Line"`
-	// Router makes the VM route between the client and the host Inside, behind its second card.
+	// Router makes the VM route between the client and Inside, a machine without colod behind the
+	// VM's second network card.
 	Router bool `json:"Router"`
 	// DiskFile is the size of a file on Disk for the VM to read, such as "400M"; "": none.
 	// DiskFiles is how many such files there are, with the numbers from 1 on; 1.
@@ -193,7 +195,7 @@ func imagesInUse(dir string) []string {
 // Dir is the lab's directory: configuration, logs and consoles of its hosts.
 func (l *Lab) Dir() string { return l.dir }
 
-// SSHKey and the following are the files that clients of the VM need.
+// SSHKey, KnownHosts and CACert return the files that clients of the VM need.
 func (l *Lab) SSHKey() string     { return l.state.SSHKey }
 func (l *Lab) KnownHosts() string { return l.state.Known }
 func (l *Lab) CACert() string     { return l.state.CACert }

@@ -13,6 +13,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file puts lines into the lab's network. A line is an emulated link between two taps, which
+// can delay, limit and lose frames (package line). The switch is the network namespace through
+// which all of the lab's networks pass (topology.go).
+
 // splice is the place of a line in the switch. The host's port and the near tap share a bridge of
 // their own, and the far tap takes the port's place in the network.
 type splice struct {

@@ -25,12 +25,12 @@ const netnsDir = "/run/netns"
 // ip runs one ip(8) command.
 func ip(ctx context.Context, args ...string) error { return run(ctx, "ip", args...) }
 
-// run runs one command of iproute2.
+// run runs one tool, usually one of iproute2.
 func run(ctx context.Context, tool string, args ...string) error {
 	return runInput(ctx, "", tool, args...)
 }
 
-// runInput does so with something on its standard input.
+// runInput runs a tool with input on its standard input.
 func runInput(ctx context.Context, input, tool string, args ...string) error {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, tool, args...)

@@ -28,7 +28,9 @@ import (
 	"colod/qmp"
 )
 
-// This file runs a user's own disk image in a lab, in the place of the lab's VM.
+// This file runs a user's own disk image in a lab, in the place of the lab's VM. The lab does not
+// know that VM's address in advance, so a router process on the client's machine assigns or learns
+// it (router_run.go).
 
 // Own is a user's ordinary VM, which runs in the place of the lab's VM.
 type Own struct {
@@ -276,7 +278,7 @@ func (l *Lab) whyNotStarted(ctx context.Context) string {
 	return st.Reason
 }
 
-// explainSilence is the error for a VM of which nothing was heard. end is the end of its console.
+// explainSilence is the error for a VM that has sent no frame. end is the end of its console.
 func explainSilence(after time.Duration, end string) error {
 	hint := "if its settings belong to its old network card or address, give them with --mac and --address"
 	if end == "" {

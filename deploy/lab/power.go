@@ -15,9 +15,10 @@ import (
 	"colod/deploy/lab/volume"
 )
 
-// With Options.FileSystems, each host keeps its state_dir and its images on a volume, and has a
-// boot ID of its own. So a power cut can lose what was not synced, and colod sees a new boot after
-// it.
+// This file simulates a host's power cut. With Options.FileSystems, each host keeps its state_dir
+// and its images on a volume, which is a file system in a file (package volume). Each host also has
+// a boot ID of its own. So a power cut can lose what was not synced, and colod sees a new boot
+// after it.
 
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
 
@@ -83,7 +84,7 @@ func (l *Lab) makeVolumes(ctx context.Context) error {
 		if d.unformatted { // it stays sparse, and a file system of terabytes takes long to make
 			n = min(n, 16<<30)
 		}
-		size += 4 * int64(n) // former images and snapshots too
+		size += 4 * int64(n) // also for snapshots, and for images that colod has renamed to PATH.former
 	}
 	if l.state.Frail {
 		for _, disk := range l.listFrail(l.Hosts()...) {

@@ -9,6 +9,9 @@ import (
 	"colod/internal/sys/procstat"
 )
 
+// This file finds the QEMU and the daemon of a lab's host among the processes in its network
+// namespace.
+
 // process is one running program of a host.
 type process struct {
 	pid int
@@ -50,7 +53,7 @@ func (l *Lab) Daemon(host string) (pid int, err error) {
 	return pid, nil
 }
 
-// keeper returns the process that keeps a host's colod running, or 0.
+// keeper returns the process that restarts a host's colod in place of systemd (keep.go), or 0.
 func (l *Lab) keeper(host string) int {
 	return l.withArg(host, " lab keep "+l.configFile(host)+" ")
 }

@@ -7,6 +7,9 @@ import (
 	"net/netip"
 )
 
+// This file reads ARP frames for the lab's router (router_run.go), which learns from them the
+// address of a user's own VM, and the gateway that this VM expects.
+
 // arpFrame is the length of Ethernet header and ARP packet (RFC 826).
 const arpFrame = 14 + 28
 

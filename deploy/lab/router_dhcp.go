@@ -7,6 +7,9 @@ import (
 	"net/netip"
 )
 
+// This file is the DHCP server of the lab's router (router_run.go). It gives one fixed address to a
+// user's own VM.
+
 // A DHCP message (RFC 2131, section 2): a BOOTP header of fixed length, a cookie, then options.
 const (
 	dhcpHeader  = 236

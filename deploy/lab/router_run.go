@@ -18,9 +18,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// This file is the router of the clients' network for a VM whose network settings are its own:
-// it gives an address by DHCP to a VM that asks for one, and takes the addresses that a VM
-// with a fixed address looks for, its gateway first of all.
+// This file is the router of the clients' network for a VM whose network settings are its own: it
+// gives an address by DHCP to a VM that asks for one, and takes the addresses that a VM with a
+// fixed address looks for, its gateway first of all. The router runs on the lab's client machine,
+// which "this host" means below.
 
 // maxTaken bounds the addresses that the router takes because the VM looks for them.
 const maxTaken = 8
@@ -33,7 +34,7 @@ const probeInterval = time.Second
 type routerOptions struct {
 	Device string // in this network namespace
 	Lease  dhcpLease
-	File   string // where the VM's address is written, as JSON of Found
+	File   string // where the VM's address is written, as JSON of foundAddress
 	Log    io.Writer
 }
 

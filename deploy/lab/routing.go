@@ -9,6 +9,9 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
+// This file sets up a lab whose VM is a router (Options.Router). The VM forwards packets between
+// the client on its first network card and Inside, a machine without colod on its second card.
+
 // makeRouterImage gives the VM the kernel and the initial file system of a router.
 func (l *Lab) makeRouterImage(ctx context.Context, img *image.Image) (err error) {
 	dir := filepath.Join(layersDir, l.Name)
@@ -20,12 +23,13 @@ func (l *Lab) makeRouterImage(ctx context.Context, img *image.Image) (err error)
 	return err
 }
 
-// connectInside gives the host behind the VM its addresses, and both ends their routes. The client
-// gets none to the addresses behind NAT.
+// connectInside gives Inside its addresses, and gives Inside and the client their routes. The
+// client gets no route to the addresses behind NAT.
 func (l *Lab) connectInside(ctx context.Context) error {
 	card := cardAt(1)
 	for _, host := range []string{Client, Inside} {
-		// Otherwise a connection would begin with what an earlier one has learned on another line.
+		// Otherwise a connection would begin with what an earlier one has learned while the
+		// client's link had another rate or loss.
 		if err := sysctl(l.ns(host), "ipv4/tcp_no_metrics_save=1"); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // This file chooses the faults and operations of a torture, a long run of random faults, from its
-// seed.
+// seed. torture.go carries them out, and fault.go has the kinds of faults.
 
 // Roles that a step's victim is found by when it is carried out.
 const (
@@ -41,8 +41,8 @@ type Step struct {
 	For   time.Duration `json:"for,omitempty"`  // until it is mended
 	Also  string        `json:"also,omitempty"` // a second fault while the VM is not protected, once a survivor is the primary
 	After time.Duration `json:"after,omitempty"`
-	// Away says that the witness is away from before the fault: all members, "one" of several, or
-	// cut off.
+	// Away says how the witness fails before the fault: all members of etcd are "stopped" or "cut
+	// off", or "one" of several is stopped. It is empty if the witness keeps running.
 	Away string        `json:"away,omitempty"`
 	Load []client.Load `json:"-"` // transfers of this step, beside the connections that live through all steps
 }

@@ -15,8 +15,9 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
-// shimSource is a small C library that lets an unmodified QEMU run COLO without
-// KVM; it says itself what for. It is preloaded by QEMU, never with KVM.
+// shimSource is a small C library that lets an unmodified QEMU run COLO without KVM; its own
+// comment lists the bugs of QEMU's emulator TCG that it works around. It is preloaded by QEMU,
+// never with KVM.
 //
 //go:embed shim/tcg-shim.c
 var shimSource []byte

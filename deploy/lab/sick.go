@@ -15,7 +15,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// The faults that make a part of a host sick. Those of disks need Options.Frail.
+// These faults degrade a host's disk, or starve its QEMU of processor time, while the host keeps
+// running. Those of disks need Options.Frail, which gives each host disks that can fail
+// (volume/frail.go).
 const (
 	SlowDisk   = "slow-disk"
 	HangDisk   = "hang-disk"

@@ -12,6 +12,8 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
+// This file names, configures and watches the VMs of a lab that has several (Options.VMs).
+
 const maxVMs = 32
 
 // VM is one of a lab's VMs.
@@ -40,7 +42,8 @@ func listMoreDisks(l *Lab, host string) (all []diskConfig) {
 	return all
 }
 
-// listEntries returns the values of hostConfig for each VM, from those of the first.
+// listEntries returns each VM's values for hostConfig, the template of colod.yaml in vm.go. They
+// are derived from the first VM's values.
 func listEntries(l *Lab, host string, first map[string]any) []map[string]any {
 	all, disks := []map[string]any{maps.Clone(first)}, listMoreDisks(l, host)
 	for i, g := range ListVMs(l)[1:] {

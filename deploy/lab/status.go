@@ -114,7 +114,7 @@ func (l *Lab) HostStatus(ctx context.Context, host string) (*Status, error) {
 }
 
 // Status asks all hosts and returns the status from the host that has the primary by the newest
-// record.
+// ownership record.
 func (l *Lab) Status(ctx context.Context) (*Status, error) {
 	if l.state.Native {
 		return &Status{State: "unprotected", Role: "native", Speaker: HostA, Reason: "this lab was made without protection"}, nil

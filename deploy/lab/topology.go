@@ -11,6 +11,10 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
+// This file builds a lab's network. Here a host is any machine of the lab, also one without colod,
+// such as the client or a member of etcd. A wire is a veth pair from a host to the switch, which is
+// a network namespace with one bridge per network.
+
 // The hosts of a lab. Each is a network namespace colod-<lab>-<host>.
 const (
 	Client = "client"
@@ -18,7 +22,7 @@ const (
 	HostB  = "b"
 	HostC  = "c"      // in labs of three hosts
 	Inside = "inside" // behind the second card of a VM that routes
-	sw     = "sw"     // the switch; only lines run in it
+	sw     = "sw"     // the switch; only the emulated links of line.go run in it
 )
 
 // Hosts are the two hosts of a lab's VM. A third host is a spare: Lab.Hosts tells what a lab has.

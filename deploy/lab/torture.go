@@ -18,6 +18,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file runs a torture: a long series of random faults, while clients check every byte.
+// schedule.go chooses the steps, and the connections that last through all steps. An observer at
+// the lab's switch checks that no two hosts send different bytes (package wiretap).
+// TortureReport.Witness is that observer's report, and has nothing to do with the site's witness.
+
 // TortureOptions say what a torture does. See Torture.
 type TortureOptions struct {
 	Lab      Options
@@ -396,8 +401,7 @@ func (t *torture) turns(before wiretap.Report, sr *StepReport) {
 	}
 }
 
-// unprovoked notes that the record changed though nothing was done that
-// explains it.
+// unprovoked notes that the ownership record changed though nothing was done that explains it.
 func (t *torture) unprovoked(before, after *Status, when string) {
 	if before == nil || after.Generation == before.Generation {
 		return
@@ -420,7 +424,7 @@ func (l *Lab) lastLoss(host string) string {
 	return "no reason in the log"
 }
 
-// awaitChange returns once the record is a newer one.
+// awaitChange returns once the ownership record has a newer generation.
 func (t *torture) awaitChange(ctx context.Context, before *Status) error {
 	ctx, cancel := context.WithTimeout(ctx, protectLimit)
 	defer cancel()
@@ -448,7 +452,7 @@ func (t *torture) extra(ctx context.Context, loads []client.Load) (*client.Sessi
 	return t.connect(ctx, slices.Clone(loads))
 }
 
-// finishExtra waits until a step's transfers are done; those without an end are told.
+// finishExtra waits until a step's transfers are done; it then stops those that have no end.
 func (t *torture) finishExtra(s *client.Session) ([]client.Report, error) {
 	for deadline := time.Now().Add(transferLimit); ; {
 		reports, err := s.Report()
@@ -674,7 +678,7 @@ func (t *torture) finish(ctx context.Context) {
 	}
 }
 
-// judge adds the verdicts of the witness and of the daemons' usage.
+// judge adds the verdicts of the wiretap's observer and of the daemons' usage.
 func (t *torture) judge() {
 	r := t.report
 	for _, c := range r.Witness.Listed {

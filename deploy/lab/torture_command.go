@@ -19,6 +19,10 @@ import (
 	"colod/deploy/lab/wiretap"
 )
 
+// This file is "colod lab torture", which causes random faults while clients check every byte
+// (torture.go). It also prints the report. The field Witness of that report comes from the observer
+// that Observe starts, and not from the site's witness.
+
 // Observe watches what leaves the lab's hosts towards the clients.
 func (l *Lab) Observe() (w *wiretap.Observer, err error) {
 	ports := map[string]string{}

@@ -13,6 +13,9 @@ import (
 	"time"
 )
 
+// This file finds leaks in a lab's daemons. It samples their file descriptors, threads, goroutines
+// and memory during a torture, which is a long run of random faults (torture.go).
+
 // Usage is what a host's daemon used over a torture.
 type Usage struct {
 	Samples    int      `json:"samples"`
@@ -86,8 +89,8 @@ func (l *Lab) goroutines(ctx context.Context, host string) int {
 	return 0
 }
 
-// Growth that is called a leak: late over early, for a process that lived long
-// enough.
+// A process leaks if it has at least leakSamples samples, and its late ones exceed its early ones
+// by more than a quarter, and by more than leakCount or leakMemory.
 const (
 	leakSamples = 12
 	leakCount   = 12       // descriptors, threads, goroutines

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// SlowWire lets the hosts a and b send no more than rate, as tc has it, on the wire between them.
-// undo ends that.
+// SlowWire limits the rate of the network between the lab's hosts a and b, which carries the
+// checkpoints. rate has the syntax of tc(8), such as "1gbit". undo removes the limit.
 func (l *Lab) SlowWire(ctx context.Context, rate string) (undo func(), err error) {
 	var slow [][2]string // host and device
 	undo = func() {

@@ -10,6 +10,9 @@ import (
 	"colod/internal/certs"
 )
 
+// This file starts and stops a lab's witness if that is etcd. Each member of etcd has a network
+// namespace of its own. A lab without members uses a directory as its witness.
+
 // witnessConfig describes the lab's etcd.
 func (l *Lab) witnessConfig() etcd.Config {
 	c := etcd.Config{Dir: filepath.Join(l.dir, "etcd"), Quota: l.state.Quota}

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// This file applies a line's rate, delay and faults to the frames of one direction. A line is an
+// emulated link between two taps, which are its near and its far end (line.go).
+
 // maxBytes limits the frames that are on their way in one direction.
 const maxBytes = 32 << 20
 
@@ -17,8 +20,8 @@ type Counts struct {
 	Overflowed int // lost because the queue was full
 	Reordered  int
 	Duplicated int
-	// Recovering has the near end's port of each TCP connection whose sender has retransmitted
-	// into its hole. See Settings.Holes.
+	// Recovering has the near end's port of each TCP connection whose sender has retransmitted the
+	// segment that the line always drops. See Settings.Holes.
 	Recovering []uint16
 }
 

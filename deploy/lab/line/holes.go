@@ -7,6 +7,11 @@ import (
 	"github.com/google/gopacket/layers"
 )
 
+// This file keeps TCP connections in their recovery from loss, for tests. The emulated link drops
+// one segment of each connection, and all retransmissions of that segment. The gap is called a
+// hole. The link's two ends are called near and far (line.go), and the lab's client is at the near
+// end.
+
 // holes has the missing byte of each TCP connection, by the port of its near end. See
 // Settings.Holes.
 type holes map[uint16]*hole

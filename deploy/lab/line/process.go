@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// This file runs a line, the emulated link of line.go, in a process of its own. Other processes
+// change the line's settings and read its counts through a unix socket.
+
 // processWord is the first argument of a process that carries a line.
 const processWord = "carry-lab-line"
 
@@ -26,8 +29,8 @@ func init() {
 // is the path of its control socket.
 type Remote string
 
-// MakeCommand returns the command line of that process. It makes a perfect line between two new
-// taps, and runs until it is killed.
+// MakeCommand returns the command line of that process. It makes a line without delay or loss
+// between two new taps, and runs until it is killed.
 func (r Remote) MakeCommand(nearTap, farTap string) ([]string, error) {
 	self, err := os.Executable()
 	return []string{self, processWord, nearTap, farTap, string(r)}, err

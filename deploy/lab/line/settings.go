@@ -13,8 +13,8 @@ import (
 // Example has each property of a line, as [Parse] reads them.
 const Example = "rate=20mbit,rtt=20ms,queue=30ms,loss=0.5%,reorder=1%,duplicate=1%"
 
-// Settings are the properties of a line, which are the same in both directions. The zero value is
-// a perfect line.
+// Settings are the properties of a line, which is an emulated link between two taps (line.go). They
+// are the same in both directions. The zero value is a perfect line.
 type Settings struct {
 	Rate  float64       // bits of Ethernet frames per second; 0: no limit
 	RTT   time.Duration // added to a round trip, half in each direction

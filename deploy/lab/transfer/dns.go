@@ -16,6 +16,10 @@ import (
 	"colod/deploy/lab"
 )
 
+// This file sends DNS queries through a lab's VM that is a router. The host inside, a machine
+// without colod behind the VM's second network card, asks dnsmasq in the VM. The lab's client
+// machine is the upstream server.
+
 // AskForwarder sends queries from the host inside to the VM's DNS forwarder. Each asker sends so
 // many, one after the other. Each query has a new name, so the forwarder must ask the client, which
 // answers. It returns how many queries got no answer within answerLimit.

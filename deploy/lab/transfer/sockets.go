@@ -19,6 +19,10 @@ import (
 	"colod/deploy/lab/workload/image"
 )
 
+// This file opens the TCP connection of a Transfer, and reads the kernel's counters. The connection
+// joins the lab's client either with the VM or with the host inside, which is a machine without
+// colod that the VM routes to.
+
 func (t *Transfer) connectToVM(ctx context.Context, l *lab.Lab) (err error) {
 	vm := net.JoinHostPort(t.choose(image.IPv4, image.IPv6), strconv.Itoa(guest.PortHTTP))
 	t.outer, err = dial(ctx, l, lab.Client, t.choose(lab.ClientIPv4, lab.ClientIPv6), vm)

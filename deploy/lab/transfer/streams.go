@@ -12,6 +12,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file sends and checks the bytes of each kind of Transfer. t.outer is the socket on the lab's
+// client. t.inner is the socket on the host inside, a machine without colod that the VM routes to.
+// Package pattern says which byte belongs at each position.
+
 // runUpload compares the VM's digest of the stream with its own.
 func (t *Transfer) runUpload() error {
 	digest := sha256.New()

@@ -1,5 +1,5 @@
-// Package transfer sends checked TCP streams over the line of a lab with a router: into the VM,
-// out of it and through it.
+// Package transfer sends checked TCP streams into a lab's VM, out of it and through it. Tests and
+// benchmarks use them to see how a protected VM copes with a bad network.
 package transfer
 
 import (
@@ -17,6 +17,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// The lab's VM must be a router (lab.Options.Router). The client reaches the VM's first network
+// card over the line, an emulated link that can be slow and lose frames (package line). The host
+// inside is a machine without colod behind the VM's second card (lab.Inside). This file starts,
+// watches and ends a transfer. sockets.go connects it, and streams.go sends and checks its bytes.
+
 // Kind says who sends a stream to whom.
 type Kind string
 
@@ -24,7 +29,7 @@ const (
 	Upload   Kind = "upload"   // from the client into the VM
 	Download Kind = "download" // from the VM to the client
 	Routed   Kind = "routed"   // the host inside downloads from the client, through the VM
-	NAT      Kind = "nat"      // the same from an address that the VM hides
+	NAT      Kind = "nat"      // like Routed, but the VM translates the address of the host inside
 )
 
 // Kinds are all of them.
@@ -148,7 +153,8 @@ func (t *Transfer) Close() {
 	<-t.ended
 }
 
-// resetConnection leaves no unsent data behind, which would take the line from the next transfer.
+// resetConnection leaves no unsent data behind, which would use up the line's rate during the next
+// transfer.
 func (t *Transfer) resetConnection() {
 	for _, c := range []*net.TCPConn{t.outer, t.inner} {
 		if c != nil {
@@ -158,7 +164,8 @@ func (t *Transfer) resetConnection() {
 	}
 }
 
-// source is the stream that the client sends. Its number in package pattern is the port.
+// source is the stream that the client sends. Package pattern computes its bytes from the client's
+// port, so the receiver can check them.
 type source struct {
 	t    *Transfer
 	data io.Reader

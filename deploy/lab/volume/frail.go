@@ -17,8 +17,8 @@ import (
 	"colod/qmp"
 )
 
-// Frail is a volume whose disk can get sick below the page cache, as real ones do. Its File is
-// shown by a qemu-storage-daemon, through FUSE.
+// Frail is a Volume, a file system in a file, whose disk can become slow, hang or fail below the
+// page cache, as real disks do. Its File is served by a qemu-storage-daemon, through FUSE.
 //
 // Its ext4 has no journal. With one, the first error would leave it read-only until it is mounted
 // again.
@@ -109,7 +109,7 @@ func (f Frail) Fill() error {
 	return nil
 }
 
-// Heal ends all of that.
+// Heal undoes Slow, Fail, Hang and Fill.
 func (f Frail) Heal(ctx context.Context) error {
 	return errors.Join(f.routeRequests(ctx, "well"), os.RemoveAll(f.locateFiller()))
 }

@@ -48,7 +48,7 @@ type Reset struct {
 	Host     string    `json:"node"`
 	Time     time.Time `json:"time"`
 	Position int64     `json:"position"` // in the stream
-	Top      uint64    `json:"top"`      // of the stream; 0 = nothing was said
+	Top      uint64    `json:"top"`      // of the stream; 0 = nothing was sent
 	Ack      uint32    `json:"ack"`
 }
 
@@ -108,7 +108,7 @@ type flow struct {
 	used   time.Time
 }
 
-// page is a piece of a stream: what was seen of it, and by whom first.
+// page is a piece of a stream: its bytes, and one bit for each byte that was seen.
 type page struct {
 	data [pageSize]byte
 	have [pageSize / 8]byte
@@ -267,7 +267,7 @@ func (j *Judge) conflict(f *flow, key frame.FlowKey, kind string, at uint64, seg
 	j.r.Listed = append(j.r.Listed, c)
 }
 
-// turn notes who is heard.
+// turn records which host has sent a frame, and begins a new Turn if the host has changed.
 func (j *Judge) turn(host string, at time.Time, p *frame.Parsed) {
 	if n := len(j.turns); n > 0 && j.turns[n-1].Host == host {
 		j.turns[n-1].To = at

@@ -13,7 +13,8 @@ import (
 	"colod/internal/frame"
 )
 
-// Observer reads the VM's frames from ports of a switch and judges them.
+// Observer reads the VM's frames from the ports of the lab's switch, one port per host. It passes
+// them to a Judge (judge.go), which checks that no two hosts send different bytes.
 type Observer struct {
 	fd    int
 	ports map[int]string

@@ -6,8 +6,8 @@ import (
 	"net/http"
 )
 
-// Blocks makes the VM write and read a disk that has no file system. Each call has a connection
-// of its own and returns when the VM is done.
+// Blocks makes the lab's VM write and read a disk that has no file system, by HTTP requests to
+// guest/blocks.go. Each call has a connection of its own and returns when the VM is done.
 type Blocks struct {
 	Dial DialFunc
 	Disk string // as the VM names it: "vdb"

@@ -16,8 +16,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Command is the hidden "colod lab client": it reads a JSON array of Loads from
-// its first line of input, runs them, and answers each further line:
+// Command is the hidden "colod lab client": it reads a JSON array of Loads from its first line of
+// input, runs one checking client for each Load (load.go), and answers each further line. Session
+// in session.go is the other side:
 //
 //	report   the reports so far, as one line of JSON
 //	mark     the same, and the longest pauses start anew

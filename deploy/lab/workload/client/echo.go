@@ -18,6 +18,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file has the clients of the VM's echo service, over TCP and over UDP. A Load describes a
+// client, and a meter collects its report (load.go). A numbered stream is a sequence of bytes that
+// package pattern computes from a number, so each byte can be checked.
+
 // patience is how long a client waits for anything before it calls it broken.
 // It is far over any pause that a takeover may cause, so that a pause is
 // measured and not turned into an error.
@@ -139,15 +143,15 @@ func echoWrite(ctx context.Context, l Load, m *meter, c net.Conn, stream uint64,
 	return c.(*net.TCPConn).CloseWrite()
 }
 
-// checker compares a stream with the pattern it should be, and finds out by how
-// much it slipped when it is another.
+// checker compares a stream with the pattern it should be, and finds out after a mismatch how many
+// bytes were lost or repeated.
 type checker struct {
 	stream                  uint64
 	pos                     uint64
 	lost, repeated, corrupt int64
 }
 
-// reach is how far a slip is looked for, in bytes.
+// reach is how far the checker searches for the right position after a mismatch, in bytes.
 const reach = 512 << 10
 
 func (k *checker) feed(b []byte) {

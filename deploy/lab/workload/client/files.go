@@ -15,7 +15,8 @@ import (
 // DialFunc connects to a TCP port of the VM.
 type DialFunc func(ctx context.Context, port int) (net.Conn, error)
 
-// File names a file of the VM. It holds the stream Number of package pattern.
+// File names a file of the VM. Package pattern computes its bytes from Number. The VM's side is in
+// guest/files.go.
 type File struct {
 	Place  string // "memory" or "disk"
 	Number uint64

@@ -16,9 +16,10 @@ const (
 	FilesChecking = "checking"
 )
 
-// fileLoad makes the VM write, receive and read files at the same time, and then check every
-// byte of them, round after round. The files of the round before are checked again, so those that
-// were sent to a secondary are checked after it has taken over.
+// fileLoad is the client of the kind FileLoad (load.go). It makes the VM write, receive and read
+// files at the same time, and then check every byte of them, round after round. The files of the
+// round before are checked again, so those that were sent to a secondary are checked after it has
+// taken over.
 func fileLoad(ctx context.Context, l Load, m *meter) error {
 	files := Files{Dial: func(ctx context.Context, port int) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", l.address(port))

@@ -29,7 +29,7 @@ const (
 	Random   Kind = "random"   // GET /random over one connection, each answer whole
 	HTTPS    Kind = "https"    // GET over one encrypted connection, kept alive
 	Redis    Kind = "redis"    // pipelined INCR, gapless
-	SSH      Kind = "ssh"      // an interactive session that counts aloud
+	SSH      Kind = "ssh"      // an interactive session that prints a rising number
 	Fetch    Kind = "fetch"    // GET /fetch of a slow page that this client itself serves
 	FileLoad Kind = "files"    // the VM writes, receives, reads and checks files of Size bytes
 )

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// redis increments one key in pipelines and checks that every value comes once
-// and in order.
+// redis is the client of the VM's redis server. It increments one key in pipelines of l.Size
+// requests, and checks that every value comes once and in order. The meter collects its report and
+// times its waits (load.go).
 func redis(ctx context.Context, l Load, m *meter) error {
 	c, err := dial(ctx, l, 6379)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Session is a running set of clients, seen from the process that started it.
-// Its methods may be called by many goroutines.
+// Session controls a child process that runs checking clients against the lab's VM, one for each
+// Load (load.go). command.go is the child's side. Its methods may be called by many goroutines.
 type Session struct {
 	mu   sync.Mutex
 	cmd  *exec.Cmd
@@ -74,7 +74,7 @@ func (s *Session) failed(request string, err error) error {
 // Report returns what the clients saw so far.
 func (s *Session) Report() ([]Report, error) { return s.ask("report") }
 
-// Mark returns the same and starts the longest pauses anew.
+// Mark is like Report, and also resets each client's longest wait.
 func (s *Session) Mark() ([]Report, error) { return s.ask("mark") }
 
 // Stop ends the clients in order and returns their last reports.

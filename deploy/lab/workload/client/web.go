@@ -21,6 +21,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file has the clients of the web server in the lab's VM (guest/http.go). A Load describes a
+// client, and a meter collects its report and times its waits (load.go). Package pattern computes
+// the static content and the numbered streams, so each byte can be checked.
+
 // oneConn is an HTTP client over exactly one connection: when that breaks, the
 // client is broken. The standard client would quietly open another one.
 type oneConn struct {

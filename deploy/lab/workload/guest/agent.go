@@ -10,6 +10,8 @@ import (
 	"time"
 )
 
+// This file runs the QEMU guest agent inside the lab's VM.
+
 // agentPort is the agent's device; "" while the driver has not made it. Without udev its name has
 // the number of the virtio device.
 func agentPort() string {
@@ -39,7 +41,8 @@ var (
 )
 
 // runAgent loads the port's driver and keeps the agent running. On a system with udev the driver
-// comes seconds after the device was found. A late agent stays in that state until it is asked for.
+// comes seconds after the device was found. With late, the port stays without a driver until a
+// client posts to /agent.
 func runAgent(ctx context.Context, late bool) {
 	if late {
 		<-agentAsked

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// askTime asks a time server n times, each time from another port and with the time of its own
-// clock, which no two copies of the VM read at the same moment (RFC 5905). It says nothing of
-// the answers, which only one copy gets.
+// askTime serves GET /ask-time in the lab's VM. It asks an NTP server n times, each time from
+// another port and with the time of its own clock, which no two copies of the VM read at the same
+// moment (RFC 5905). It says nothing of the answers, which only one copy gets.
 func askTime(w http.ResponseWriter, r *http.Request) {
 	n, err := strconv.Atoi(r.URL.Query().Get("n"))
 	if err != nil || n < 0 || n > 1000 {

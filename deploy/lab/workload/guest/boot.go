@@ -16,8 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// boot does what an init system does for a machine with one or two network cards. All
-// of it is repeatable: init starts the program again should it ever end.
+// This file sets up the lab's VM from inside: mounts, drivers, disk and network. The lab passes its
+// settings as colod.* arguments on the kernel's command line. The files "order", "disk-order" and
+// "cdrom-order" list the drivers to load (image/kernel.go).
+
+// boot does what an init system does for a machine with one or more network cards. All of it is
+// repeatable: init starts the program again should it ever end.
 func boot() error {
 	for _, m := range []struct{ what, at, kind, opts string }{
 		{"proc", "/proc", "proc", ""},
@@ -145,7 +149,7 @@ var quietSysctls = []struct{ key, value string }{
 	{"net/ipv6/neigh/default/base_reachable_time_ms", "86400000"},
 }
 
-// cardSysctls are the same of each network card.
+// cardSysctls are like quietSysctls, but are set for each network card.
 var cardSysctls = []struct{ key, value string }{
 	{"net/ipv4/neigh/%s/base_reachable_time_ms", "86400000"},
 	{"net/ipv6/neigh/%s/base_reachable_time_ms", "86400000"},

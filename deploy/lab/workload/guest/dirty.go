@@ -9,9 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dirty keeps text MiB of memory changing, as "colod.dirty=MIB" on the kernel's command line asks
-// for: each pass writes a number to every page, having checked that the page holds that of the pass
-// before. A page that is wrong, which a checkpoint would have missed, is told on the console, once.
+// This file is a load inside the lab's VM that finds pages which a checkpoint has missed.
+
+// dirty keeps memory changing. text is the number of MiB, from "colod.dirty=MIB" on the kernel's
+// command line. Each pass writes a number to every page, having checked that the page holds that of
+// the pass before. A page that is wrong, which a checkpoint would have missed, is reported on the
+// console, once.
 func dirty(text string) {
 	mem := toChange(text)
 	if mem == nil {
@@ -34,7 +37,8 @@ func dirty(text string) {
 
 const page = 4096
 
-// toChange is text MiB of memory, nil if there is nothing to change.
+// toChange maps as many MiB of memory as the number in text says. It returns nil if there is
+// nothing to change.
 func toChange(text string) []byte {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {

@@ -227,7 +227,8 @@ func compareFile(f io.ReaderAt, stream uint64) (size int64, err error) {
 	}
 }
 
-// guestFiles are the places of this VM.
+// guestFiles returns the fileStore of this VM, which has the place OnDisk only if the VM has a
+// disk.
 func guestFiles() fileStore {
 	s := fileStore{InMemory: filesDir}
 	if cmdline()["colod.disk"] != "" {

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// scatter writes to pages that the clock chooses, in text MiB of memory, as "colod.scatter=MIB" on
-// the kernel's command line asks for. So the two copies of the VM write to different pages, and a
-// checkpoint has to undo what the secondary has written. Each pass begins with a look at all of
-// them. A wrong page is reported on the console, once.
+// scatter is a load inside the lab's VM that finds pages which a checkpoint has missed. text is its
+// memory in MiB, from "colod.scatter=MIB" on the kernel's command line. The clock chooses the pages
+// to write. So the two copies of the VM write to different pages, and a checkpoint has to undo what
+// the secondary has written. Each pass begins with a look at all of them. A wrong page is reported
+// on the console, once.
 func scatter(text string) {
 	mem := toChange(text)
 	if mem == nil {

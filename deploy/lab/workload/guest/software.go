@@ -12,6 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file keeps the lab's VM busy with gcc or PostgreSQL, for benchmarks of checkpoints. Both are
+// entries of Works in work.go, and call round after each piece of work.
+
 // compiling runs gcc on a C library of 1,900 lines.
 func compiling(round func()) {
 	const library = "#define STB_DS_IMPLEMENTATION\n#include <stb/stb_ds.h>\n"
@@ -52,7 +55,8 @@ func transacting(round func()) {
 }
 
 // pgbench makes a database in dir, and has four clients change it until that fails. It calls round
-// for each second in which they did. The programs are in the directory of a pattern.
+// for each second in which they did. programs is a glob pattern for the directory of PostgreSQL's
+// programs.
 func pgbench(dir, programs string, user *syscall.Credential, round func()) error {
 	found, err := filepath.Glob(programs)
 	if err != nil || len(found) == 0 {

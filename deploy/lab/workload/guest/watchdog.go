@@ -24,8 +24,8 @@ const (
 	esbSeconds = 1 << 10 // of a timer's value, about
 )
 
-// startWatchdog starts the machine's watchdog, which nobody feeds: what follows is what follows a
-// VM that hangs.
+// startWatchdog serves POST /watchdog in the lab's VM. It starts the VM's watchdog device and never
+// feeds it, so the device fires as if the VM had hung.
 func startWatchdog(w http.ResponseWriter, _ *http.Request) {
 	if err := armWatchdog(2 * time.Second); err != nil {
 		http.Error(w, err.Error(), http.StatusConflict)

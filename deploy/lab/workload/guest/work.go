@@ -35,7 +35,7 @@ var Works = []Work{
 // WorkBegins is what a VM prints on its console when it has done its work once.
 const WorkBegins = "colod-guest: works"
 
-// work does its work for ever.
+// work runs the Work with this name for ever. A Work calls round after each piece of its work.
 func work(name string) {
 	i := slices.IndexFunc(Works, func(w Work) bool { return w.Name == name })
 	if i < 0 {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// This file finds the shared libraries that a program needs among the files of packages.
+// This file finds the shared libraries that a program needs among the files of packages. A tree is
+// those files in memory, by path (debian.go).
 
 // libraryDirs is where the packages keep shared libraries, by preference.
 var libraryDirs = []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64", "/usr/lib"}

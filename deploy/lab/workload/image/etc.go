@@ -8,6 +8,8 @@ import (
 	"slices"
 )
 
+// This file writes the configuration files and keys of the lab's VM into its initial file system.
+
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // inittab makes busybox's init run our program and start it again should it

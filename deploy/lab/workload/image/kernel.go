@@ -12,6 +12,9 @@ import (
 	"strings"
 )
 
+// This file takes the kernel and the drivers of the lab's VM from the distribution's packages. A
+// tree is the packages' files in memory, by path (debian.go).
+
 // kernelPackages each depend on a distribution's newest kernel. Those made for virtual machines
 // come first: their drivers are few, so they download and start fast.
 var kernelPackages = []string{

@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// This file picks the programs of the lab's VM out of downloaded packages. A tree is the packages'
+// files in memory, by path (debian.go).
+
 // program is a program of the VM. Distributions differ in its package, name and directory.
 type program struct {
 	path     string   // its path in the VM

@@ -9,6 +9,10 @@ import (
 	"slices"
 )
 
+// This file turns the lab's VM into a router with NAT and a DNS forwarder, by adding files to its
+// initial file system. The routed and the masked addresses belong to the machine behind the VM
+// (lab.Inside).
+
 // Addresses on the network behind a router's second card.
 const (
 	RouterIPv6 = "2001:db8:1::10"

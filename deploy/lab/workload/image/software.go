@@ -17,8 +17,8 @@ import (
 // software is what only some VMs have: programs of further Debian packages, in an archive that
 // follows the initial file system.
 type software struct {
-	packages []string // followed to the packages of a version ("gcc" to "gcc-12") and to libraries
-	without  []string // beginnings of the names of packages that are not followed to
+	packages []string // with their versioned packages ("gcc-12" for "gcc") and their libraries
+	without  []string // beginnings of the names of dependencies that are left out
 	programs []string // patterns of paths
 	files    string   // regular expression of the paths of all other files
 }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// NewReader returns the first size bytes of a stream, at no more than rate bytes per second.
-// A rate of 0 means no limit.
+// NewReader returns the first size bytes of a stream, at no more than rate bytes per second. Fill
+// computes the bytes from the stream's number, so a receiver can check them. A rate of 0 means no
+// limit.
 func NewReader(stream uint64, size, rate int64) io.Reader {
 	return &reader{stream: stream, size: size, rate: rate, start: time.Now()}
 }
