@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// arena gives out memory of huge pages where the kernel has some (transparent huge pages,
-// madvise(2)): a few MiB that every frame goes through in turn cost a miss of the TLB for each of
-// their pages of 4 KiB otherwise, twice as dear in a virtual machine.
+// arena allocates the buffers for frames from transparent huge pages, where the kernel has some
+// (madvise(2)). The frames pass through a few MiB of buffers in turn. With pages of 4 KiB, each
+// page would cost a miss of the TLB, and a miss costs twice as much in a virtual machine.
 type arena struct {
 	maps [][]byte
 	rest []byte

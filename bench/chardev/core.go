@@ -10,6 +10,9 @@ import (
 )
 
 // This file gives the frames of both copies to the comparison, and collects those that it releases.
+// The comparison has two halves: the describer keeps the secondary's frames and describes them, and
+// the engine holds the primary's frames until they agree. A slot is a frame that is lent to one of
+// them, and a chunk is a buffer with many frames (pool.go).
 
 // item is a released frame on its way out: the last bytes of its memory, framing included.
 type item struct {
@@ -238,7 +241,7 @@ func (c *core) describe(now int64, key frame.FlowKey, s *slot) {
 	c.desc.Secondary(now, &s.Frame)
 }
 
-// settle carries what both halves have said to the other until neither has more to say.
+// settle passes messages between the describer and the engine until neither has any left.
 func (c *core) settle(now int64) {
 	for {
 		do := c.desc.Out()

@@ -8,6 +8,9 @@ import (
 	"colod/proxy/afpacket"
 )
 
+// This file parses the framing of QEMU's character devices: a length of 4 bytes, optionally the
+// length of the virtio-net header, and then the Ethernet frame.
+
 // maxFrame bounds a frame on the wire: the largest segment and its headers. QEMU drops the
 // connection beyond about 68 KiB (NET_BUFSIZE).
 const maxFrame = afpacket.BufSize

@@ -7,6 +7,9 @@ import (
 	"colod/internal/frame"
 )
 
+// This file merges consecutive TCP segments of the secondary, so that they are compared as one. A
+// slot is a frame with its memory, and a chunk is the buffer into which frames were read (pool.go).
+
 // maxJoined bounds a joined segment: an IP packet's length.
 const maxJoined = 1<<16 - 1
 

@@ -19,7 +19,8 @@ import (
 	"colod/compare"
 )
 
-// Options say where the four sockets are and bound the comparator.
+// Options say where the four sockets are and bound the comparator, which stands in for QEMU's
+// colo-compare (doc.go).
 //
 // An endpoint is "unix:PATH" or "tcp:HOST:PORT", with ",server" behind it to listen instead of
 // connecting.
@@ -245,7 +246,7 @@ func (s *server) loop() error {
 		}
 		now = int64(time.Since(start)) + 2
 		s.tick(now)
-		// The secondary first: what it has said already need not be waited for.
+		// The secondary first: what it has sent already need not be waited for.
 		for _, i := range [2]int{1, 0} {
 			if set[1+i].Revents != 0 && !full {
 				if _, err := s.read(now, i); err != nil {

@@ -19,7 +19,8 @@ import (
 )
 
 // This file runs a primary and a secondary in COLO, with colod's relays between them, and takes
-// their checkpoints.
+// their checkpoints. It serves the benchmark in pause.go, and needs no daemon. The wire is the
+// network between the lab's two hosts.
 
 // channel is how the state goes from one QEMU to the other.
 type channel struct {
@@ -194,7 +195,7 @@ func (p *protection) join(t *rig.TB, ctx context.Context, in, out string) {
 	p.relays = append(p.relays, rp)
 }
 
-// end leaves the primary alone and running.
+// end kills the secondary, and leaves the primary running unprotected.
 func (p *protection) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()

@@ -36,7 +36,8 @@ const (
 	stopMedian = "stop time, median"
 )
 
-// wantedPause is the stop time that a work should have at most, ms.
+// wantedPause is the longest acceptable pause in ms for each work, which is a load that keeps the
+// VM busy (guest.Works).
 var wantedPause = map[string]float64{"sort": 40, "redis": 12, "pgbench": 8}
 
 func listWorks() (all []guest.Work) {
@@ -68,7 +69,8 @@ func runPause(ctx context.Context, o rig.Options) ([]*report.Result, error) {
 	return []*report.Result{res}, err
 }
 
-// measureWork boots a VM, lets the channels take turns, and adds a case and its goal to res.
+// measureWork boots a VM, and adds a case and its goal to res. The channels take turns: QEMU's own
+// unix socket, and colod's relays (pair.go).
 func measureWork(t *rig.TB, o rig.Options, l *lab.Lab, w guest.Work, res *report.Result) {
 	many, title := 20, w.What+", 1 Gbit/s"
 	if o.Quick {

@@ -10,7 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file feeds a trace of frames to a comparator, and plays the checkpoints that it asks for.
+// This file feeds a trace of frames to a comparator, and plays the checkpoints that it asks for. A
+// trace is the prepared output of both copies of a VM, and side 0 is the primary (trace.go).
+// Progress is counted in units, which are bytes of payload or acknowledged bytes. A bar is a place
+// at which both copies have sent the same bytes. The peer is the comparator's process (peer.go).
 
 // outcome is what one comparator did with one trace.
 type outcome struct {
@@ -138,7 +141,7 @@ func (f *feeder) loop(ctx context.Context) error {
 	return nil
 }
 
-// said is the units that side has said in whole frames.
+// said returns the units that a side has sent in whole frames.
 func (f *feeder) said(side int) int64 {
 	s := &f.t.side[side]
 	n := f.frame[side]

@@ -15,8 +15,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// peer is a comparator in a process of its own, and this side of its sockets: primary, secondary,
-// out, notify.
+// peer is the comparator under test, QEMU's colo-compare or package chardev, in a process of its
+// own. fds are the benchmark's ends of its sockets: the primary's frames, the secondary's frames,
+// the released frames, and the messages about checkpoints.
 type peer struct {
 	pid int
 	fds [4]int

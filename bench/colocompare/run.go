@@ -85,8 +85,9 @@ func Run(ctx context.Context, o Options) (*report.Result, error) {
 	return res, nil
 }
 
-// measure feeds sp to p for o.Each, after one loop that is not counted; one that is so long that a
-// cold start does not show is all there is.
+// measure feeds the trace of a case, which is prepared output of both copies (trace.go), to a
+// comparator for o.Each. The first loop over the trace only warms up. If that loop takes twice
+// o.Each or longer, it is the measurement, because a cold start does not show in it.
 func measure(t *rig.TB, sp spec, o Options, p *peer) (outcome, rig.CPU) {
 	f := newFeeder(p, sp.build(min(o.Frames, 32<<20/sp.size)))
 	before, err := rig.ProcessCPU(p.pid)

@@ -8,6 +8,9 @@ import (
 	"colod/internal/frame/frametest"
 )
 
+// This file makes the synthetic traffic with which the comparators are measured. feed.go sends a
+// trace again and again, and each repetition is called a loop.
+
 const (
 	firstPort = 20000 // of the clients: flow i has port firstPort+i
 	firstSeq  = 1000
@@ -43,7 +46,7 @@ type trace struct {
 type stream struct {
 	wire   []byte
 	ends   []int   // where frame i ends in wire
-	at     []int64 // units said before frame i
+	at     []int64 // units sent before frame i
 	number []int   // where in wire the number lies which each loop raises
 	bars   []int   // frames before the end of each block
 }
@@ -70,7 +73,7 @@ func payload(s segment) []byte {
 	return content[off : off+s.n]
 }
 
-// add makes a frame of side for s; said is how many new units it says.
+// add makes a frame of side for s; said is how many new units it carries.
 func (t *trace) add(side int, s segment, said int) {
 	st := &t.side[side]
 	vm, client := frametest.A("192.0.2.10:80"), frametest.A("198.51.100.1:1")

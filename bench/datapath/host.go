@@ -27,14 +27,14 @@ import (
 	"colod/proxy/netnstest"
 )
 
-// A data path runs in a process of its own, as in service: in one process two of them, and what
-// stands in for QEMU, would wake each other without a thread ever going to sleep. The process is
-// told what to do over its standard input, in JSON.
+// This file runs one host's data path in a process of its own, as in service. In a shared process,
+// the two data paths and the stand-ins for QEMU (pair.go) would wake each other without a thread
+// ever going to sleep. The process is told what to do over its standard input, in JSON.
 
 // Settings configure the process that runs one host's data path.
 type Settings struct {
 	Side string // a or b
-	Dir  string // of the path's file
+	Dir  string // for the file of netfilter.Path
 	Keys conntest.Keys
 }
 

@@ -217,7 +217,7 @@ func (p *Pair) Enter(m Mode) {
 	p.quiet()
 }
 
-// quiet waits for what the change has left.
+// quiet waits after a change of mode, and discards the faults that the change has caused.
 func (p *Pair) quiet() {
 	time.Sleep(100 * time.Millisecond)
 	p.takeFaults()

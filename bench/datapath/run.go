@@ -12,6 +12,11 @@ import (
 	"colod/bench/rig"
 )
 
+// This file runs the benchmark of the data path, and makes its result. It measures each load in
+// three modes (pair.go): Kernel forwards without colod, Alone passes output through the data path
+// without comparing it, and LockStep compares. A sample is void if its load failed, or if a
+// divergence or a lost frame spoilt it.
+
 // Options of a run.
 type Options struct {
 	Rounds  int

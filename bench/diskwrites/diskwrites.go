@@ -21,16 +21,19 @@ var Benchmark = rig.Benchmark{
 	Cases: func() []string { return loads }, Run: run,
 }
 
-// The systems, by the names that -system takes.
+// The systems, by the names that -system takes. native is a VM without colod, qemu is QEMU's own
+// COLO, base is an earlier release of colod, and current is this tree.
 const (
 	native  = "native"
 	qemu    = "qemu"
-	careful = "qemu-250" // with the interval period.Careful
+	careful = "qemu-250" // QEMU's own COLO with the interval rig.CarefulPeriod
 	base    = "base"
 	current = "colod"
 )
 
-// The loads, by the names that -case takes.
+// The loads, by the names that -case takes. The first two measure an idle VM's pauses, and what its
+// hosts write. scattered is a database's small synced writes. The bulk loads write with O_DIRECT or
+// through the VM's page cache. reprotect is a takeover under writes.
 const (
 	idlePause  = "idle-pause"
 	idleWrites = "idle-writes"

@@ -14,7 +14,8 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// This file measures what an idle VM makes its hosts write.
+// This file measures what an idle VM makes its hosts write. A system is this tree's colod or an
+// earlier release (diskwrites.go).
 
 // measureIdleWrites records the figures of the host that has more of each.
 func (r *runner) measureIdleWrites(t *rig.TB, system string) {

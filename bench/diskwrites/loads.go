@@ -15,6 +15,9 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file measures the loads of the benchmark disk-writes. A system is what runs the VM, such as
+// colod or QEMU's own COLO (diskwrites.go). A subject is a booted VM of one system (subject.go).
+
 // The written disk: the working set, and then an area for each bulk write.
 const (
 	mib, gib   = 1 << 20, 1 << 30

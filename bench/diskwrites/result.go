@@ -5,6 +5,10 @@ import (
 	"colod/bench/rig"
 )
 
+// This file names the figures of the benchmark disk-writes, and sets their goals. A goal is a bound
+// that colod should meet. A floor is the best possible value, and a better one shows an error of
+// the method (rig/floor.go).
+
 // Titles of the cases.
 const (
 	idleTitle       = "Idle VM"

@@ -24,7 +24,9 @@ const (
 	stepLimit = 2 * time.Minute
 )
 
-// subject is a VM that runs under one of the systems.
+// subject is a VM that runs under one of the systems that the benchmark compares: current or base,
+// which are this colod and an earlier release; qemu or careful, which are QEMU's own COLO at two
+// checkpoint intervals; or native, which is unprotected.
 type subject struct {
 	system string
 	lab    *lab.Lab

@@ -12,6 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file measures what disk writes cost the hosts: the processor time of each thread, and the
+// number of syncs.
+
 // process is a QEMU or a daemon of the lab.
 type process struct {
 	name   string

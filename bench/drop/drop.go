@@ -1,5 +1,5 @@
-// Package drop is the command line of the drop-in comparator, for the program of its own and for
-// the benchmark's.
+// Package drop is the command line of package chardev, a drop-in replacement for QEMU's
+// colo-compare object. Both bench/cmd/chardev and bench/cmd/bench run it.
 package drop
 
 import (

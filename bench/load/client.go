@@ -18,6 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the clients of the data path's benchmark: bulk transfers, single requests and HTTP.
+// Their servers are in server.go.
+
 // Outcome is what a client has measured. Latencies are in microseconds, from the request to the
 // whole reply.
 type Outcome struct {

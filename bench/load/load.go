@@ -15,11 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the command line and the socket options of the servers (server.go) and clients
+// (client.go) with which bench/datapath loads the data path.
+
 // congestion is the congestion control of all sockets, as in most distributions.
 const congestion = "cubic"
 
-// control sets it. The sysctl of a network namespace takes only what the host allows to everyone,
-// the socket's option what root may.
+// control sets a socket's congestion control. The sysctl of a network namespace takes only what the
+// host allows to everyone, the socket's option what root may.
 func control(_, _ string, c syscall.RawConn) error {
 	var err error
 	if e := c.Control(func(fd uintptr) {
@@ -33,7 +36,7 @@ func control(_, _ string, c syscall.RawConn) error {
 	return nil
 }
 
-// listen is net.Listen with it.
+// listen is net.Listen with that congestion control.
 func listen(ip string, port int) (net.Listener, error) {
 	lc := net.ListenConfig{Control: control}
 	return lc.Listen(context.Background(), "tcp", net.JoinHostPort(ip, strconv.Itoa(port)))

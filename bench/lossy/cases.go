@@ -9,6 +9,10 @@ import (
 	"colod/deploy/lab/transfer"
 )
 
+// This file lists the cases of the benchmark on a bad line. The line is the emulated link between
+// the client and the VM (deploy/lab/line). The cross is the table of each kind of transfer, over
+// IPv4 and IPv6, with each fault of the line. A cell is one such combination.
+
 // plainLine loses nothing, because its queue has no limit.
 const plainLine = "rate=20mbit,rtt=20ms"
 

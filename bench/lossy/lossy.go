@@ -1,5 +1,6 @@
 // Package lossy measures what protection costs on a line that loses, reorders and duplicates
-// packets.
+// packets. The line is the emulated link between the client and a VM that is a router
+// (deploy/lab/line).
 package lossy
 
 import (
@@ -22,7 +23,8 @@ var Benchmark = rig.Benchmark{
 	Cases: listCases, Run: run,
 }
 
-// The systems, by the names that -system takes.
+// The systems, by the names that -system takes. native is a VM without colod, current is this tree,
+// and base is an earlier release.
 const (
 	native  = "native"
 	current = "colod"

@@ -10,6 +10,10 @@ import (
 	"colod/deploy/lab/transfer"
 )
 
+// This file names the figures of the benchmark on a lossy link, the line, and sets their goals. The
+// cross is the table of each kind of transfer with each fault of the line, and a cell is one such
+// combination (cases.go).
+
 // The figures.
 const (
 	Rate             = "rate"

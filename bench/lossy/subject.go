@@ -10,7 +10,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// subject is the lab of one system.
+// This file takes single measurements over the line, which is the emulated link between the client
+// and the VM. plainLine has a rate and a delay, but loses nothing (cases.go).
+
+// subject is the lab of one system: this colod, an earlier release, or native, which is
+// unprotected.
 type subject struct {
 	*lab.Lab
 	system string
@@ -38,8 +42,8 @@ func (s subject) watchCheckpoints(t *rig.TB) (count func() float64) {
 	}
 }
 
-// sampleStream measures a new connection for some time. The line is perfect for the handshake,
-// because a lost SYN takes a second.
+// sampleStream measures a new connection for some time. The line loses nothing during the
+// handshake, because a lost SYN takes a second.
 func (s subject) sampleStream(t *rig.TB, spec transfer.Spec, settings string, seed uint64, each time.Duration) values {
 	ctx := t.Context()
 	s.setLine(t, plainLine, 0)

@@ -17,7 +17,8 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
-// This file compares the model's pauses with those of a real protected VM.
+// This file compares the model's pauses with those of a real protected VM. The model computes each
+// pause from the pages that a program has changed (model.go and cost.go).
 
 // writeRate, in bytes per second, is slow enough for an emulated VM to keep it.
 const writeRate = 20 * mib
@@ -45,8 +46,8 @@ func (w *pacedWriter) copyPages(m *memory, onlySamples bool) {
 }
 
 // checkModel gives a real protected VM and a modelled one the same load, whose speed does not
-// depend on the emulator. The real VM sends whole pages, because its digests would find them, and
-// the model has no digests.
+// depend on the emulator. The real VM sends whole pages, because the relay's digests would find
+// that the secondary has the same pages, and the model has no digests.
 func (r *runner) checkModel(t *rig.TB) {
 	t.Must(vmlab.Sweep(t.Context(), r.Log))
 	l, err := vmlab.Up(t, lab.Options{Program: vmlab.Program(t), Defaults: true, Memory: "512M", Differences: "0M", Timeout: 3 * time.Second})

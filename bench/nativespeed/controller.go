@@ -9,7 +9,11 @@ import (
 	"colod/coordinator/driver/cadence/pace"
 )
 
-// checkpoint is what a controller learns of one.
+// This file connects the model of a protected VM (model.go) to colod's controller, package pace,
+// which decides when a checkpoint is due. A turn is the time for which the VM runs between two
+// checkpoints.
+
+// checkpoint is what a controller learns of a finished checkpoint.
 type checkpoint struct {
 	Now, Cost    time.Duration
 	Ahead        time.Duration // the part of Cost in which the VM ran
@@ -23,7 +27,7 @@ type checkpoint struct {
 type plan struct {
 	Interval  time.Duration
 	Allowed   uint64
-	RunsAhead bool // the VM does not wait for the secondary in it
+	RunsAhead bool // the VM does not wait for the secondary during that checkpoint
 }
 
 // controller chooses a VM's turns.

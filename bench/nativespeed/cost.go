@@ -10,7 +10,10 @@ import (
 	"colod/qmp/relay/differ"
 )
 
-// This file computes how long a checkpoint pauses the modelled VM.
+// This file computes how long a checkpoint pauses the modelled VM. The coder is the relay's
+// encoder, which sends only what has changed in a page (qmp/relay/differ). A VM runs ahead if it
+// resumes before the secondary has loaded the checkpoint. A frame is a page of the VM's memory
+// (memory.go).
 
 // Times in ms per MiB. The processor times are from profiles of a protected VM on an AMD EPYC with
 // QEMU 7.2, in checkpoints of 24 MiB.

@@ -12,6 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file finds the pages that a native program changes, by copying its memory and comparing the
+// copies. The program stands for a protected VM (model.go). Samples are the few pages from which
+// colod estimates a VM's changes between checkpoints (coordinator/driver/cadence).
+
 const (
 	pageSize    = 4096
 	mib         = 1 << 20

@@ -5,6 +5,11 @@ import (
 	"time"
 )
 
+// This file models the checkpoints of a native program as if it were a protected VM. A turn is the
+// program's run between two checkpoints, and the controller plans its length (controller.go). In a
+// look, the sampler counts the changes among one page per MiB. A frame is a page of memory, and a
+// scan finds the changed ones (memory.go). cost.go computes each pause.
+
 // program is what runs in a modelled VM.
 type program interface {
 	// runUntil lets it run until its clock is near a time, stops it, and returns the clock.

@@ -1,9 +1,9 @@
 // Package nativespeed models what checkpoints cost a VM that runs at a real processor's speed.
 //
 // An emulated VM is up to fifty times slower than a real one, but its checkpoints are not, so they
-// look cheap beside it. Here real programs run on this machine, in the turns that colod's
-// controller chooses. Their changed pages go through colod's coder, and each pause is computed for
-// a simulated clock.
+// look cheap beside it. Here real programs run on this machine, in turns from one checkpoint to the
+// next, whose length colod's controller chooses (package pace). Their changed pages go through the
+// relay's coder (package differ), and each pause is computed for a simulated clock.
 package nativespeed
 
 import (

@@ -16,6 +16,9 @@ import (
 	"colod/bench/rig"
 )
 
+// This file runs a real program in place of a VM, and stops it whenever the model (model.go) wants
+// to read its memory.
+
 const (
 	// clockTick is how far the processor time of a process that is running can lag behind.
 	clockTick = 4 * time.Millisecond

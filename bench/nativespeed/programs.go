@@ -11,6 +11,9 @@ import (
 	"colod/bench/rig"
 )
 
+// This file starts the real programs whose changes of memory the model of checkpoints watches
+// (model.go). A group is a running program with all its processes (process.go).
+
 //go:embed programs/Garbage.java
 var javaSource []byte
 

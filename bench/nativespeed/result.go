@@ -9,6 +9,10 @@ import (
 	"colod/bench/rig"
 )
 
+// This file collects the figures of the benchmark native-speed, which models the pauses of real
+// programs, and sets their goals. A case is one table, and a system is one of its columns
+// (nativespeed.go).
+
 // figure is a row of a case's table.
 type figure struct{ name, unit, better string }
 

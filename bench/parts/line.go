@@ -5,6 +5,10 @@ import (
 	"colod/deploy/lab/transfer"
 )
 
+// This file lays out the two tables of bench/REPORT.md that show the results of package lossy. The
+// line is the emulated slow and lossy link between the client and the VM. table.go defines tables,
+// rows, cells and goals.
+
 var lineTable = table{
 	place: 9, name: "line", title: "A lossy line, a router and a DNS forwarder",
 	how: "The client is behind a line of 20 Mbit/s with a round trip of 20 ms. " +

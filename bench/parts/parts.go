@@ -1,5 +1,5 @@
-// Package parts makes the report out of the other benchmarks. Each part is saved as it goes, and
-// can fail or be repeated without the others.
+// Package parts makes the report, bench/REPORT.md, out of the other benchmarks. Each part is saved
+// as it goes, and can fail or be repeated without the others.
 package parts
 
 import (
@@ -20,7 +20,8 @@ import (
 type part struct {
 	name string
 	// expected is its time on two quiet processors. It is stopped after twice that, or after four
-	// times that with a base, so that a part that hangs leaves the later ones their time.
+	// times that if an earlier release is measured too (Options.Base), so that a part that hangs
+	// leaves the later ones their time.
 	expected time.Duration
 	measure  func(context.Context, rig.Options) ([]*report.Result, error)
 	// tables are made of what measure returns. Without them, it returns tables itself.

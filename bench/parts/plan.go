@@ -15,8 +15,12 @@ import (
 	"colod/bench/services"
 )
 
-// plan has the most important parts first. The model comes last, because it depends least on a
-// quiet machine.
+// This file lists the parts of bench/REPORT.md, and lays out their tables. A part is one run of a
+// benchmark, which can be repeated alone (parts.go). A table picks figures and goals from the
+// part's results by their names (table.go).
+
+// plan has the most important parts first. The part native-speed only models its pauses. It comes
+// last, because it depends least on a quiet machine.
 var plan = []part{
 	{"large-checkpoint", 130 * time.Second, choose(scale.Benchmark, "large-checkpoint,synced-writes", ""), nil},
 	{"answers", 260 * time.Second, choose(scale.Benchmark, "answers,pauses", ""), nil},

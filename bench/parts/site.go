@@ -12,9 +12,11 @@ import (
 	"colod/deploy/lab/workload/client"
 )
 
-// This file measures what the loss of a host, and of the link, costs many VMs.
+// This file measures what the loss of a host, and of the link between the hosts, costs many VMs.
+// The system "base" is an earlier release of colod.
 
-// The figures.
+// The names of the figures. Half and All are the times from the lost host's return until so many
+// VMs are protected again.
 const (
 	HostLost      = "longest wait, host lost"
 	NewConnection = "new connection's wait, host lost"

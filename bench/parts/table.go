@@ -7,7 +7,8 @@ import (
 	"colod/bench/report"
 )
 
-// table picks a few of a benchmark's many figures for the report.
+// table picks a few of a benchmark's many figures for bench/REPORT.md. A system is what was
+// measured, such as colod or QEMU's own COLO, and a goal is a bound that colod should meet.
 type table struct {
 	place       int // in the report, counted from firstTable
 	name, title string

@@ -11,6 +11,9 @@ import (
 	"colod/bench/report"
 )
 
+// This file stores a run of the headline benchmark. A run consists of passes, each of which
+// measures every figure once for every system (passes.go).
+
 // The files of a run.
 const (
 	resultsFile = "passes.json"

@@ -8,6 +8,11 @@ import (
 	"colod/bench/report"
 )
 
+// This file shows a run of the headline benchmark as a table and as a plot. A pass measures each
+// row once for each system, and is disturbed if other programs were busy meanwhile (passes.go). The
+// peers are the systems with which colod is compared. A verdict says whether another run would give
+// the same figure.
+
 // FormatTable returns the results as Markdown. earlier is the run before, or nil.
 func (r *Run) FormatTable(earlier *Run) string {
 	if !r.isRepetitionOf(earlier) {

@@ -1,6 +1,6 @@
-// Package qemucolo runs the report's peer: QEMU's own COLO with its own filter chain, as QEMU's
-// docs/COLO-FT.txt and docs/colo-proxy.txt set it up, in the lab's hosts. Nothing of colod is in
-// its way but the code that speaks to the monitors.
+// Package qemucolo runs the rival with which the benchmarks compare colod: QEMU's own COLO with its
+// own filter chain, as QEMU's docs/COLO-FT.txt and docs/colo-proxy.txt set it up, in the lab's
+// hosts. Nothing of colod is in its way but the code that speaks to the monitors.
 //
 // Primary: filter-mirror copies what the VM receives to the other host; filter-redirector hands
 // what it sends to colo-compare, and takes what that releases. Secondary: two redirectors give that
@@ -60,8 +60,8 @@ type Chain struct {
 // tap is the VM's tap on either host.
 const tap = "vm0"
 
-// Start starts the VM on host a of a bare lab, and its copy on host b, and returns when they are
-// in COLO and compared. The caller closes it, also after an error.
+// Start starts the VM on host a of a lab without daemons (lab.Options.Bare), and its copy on host
+// b, and returns when they are in COLO and compared. The caller closes it, also after an error.
 func Start(ctx context.Context, l *lab.Lab, o Options) (*Chain, error) {
 	c := &Chain{lab: l}
 	var err error

@@ -11,9 +11,9 @@ import (
 	"colod/deploy/lab"
 )
 
-// The lab's further disks are replicated with the graph of QEMU's docs/block-replication.txt. Both
-// hosts of a bare lab begin with equal images, and the VM does not write them before COLO runs.
-// So they need no mirror.
+// This file replicates the lab's unformatted disks for QEMU's own COLO, with the graph of QEMU's
+// docs/block-replication.txt. Both hosts of a lab without daemons begin with equal images, and the
+// VM does not write them before COLO runs. So they need no mirror.
 
 // portDisks is that of the secondary's NBD server.
 const portDisks = 9006

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file finds regressions: the figures in which colod is worse than the base, an earlier
+// release that was measured in the same run.
+
 // base is the system of an earlier release, in all benchmarks. It only serves as a check.
 const base = "base"
 

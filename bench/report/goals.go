@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file writes the missed and the reached goals into the benchmarks' report. A Goal is a bound
+// that a measured figure should meet (report.go).
+
 // isMissed also counts a goal that has no figure, or too few rounds.
 func (g Goal) isMissed() bool { return !g.Reached || g.Unknown || g.hasTooFewRounds() }
 

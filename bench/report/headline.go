@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file chooses the figures for the plot that opens bench/REPORT.md. headline_plot.go draws
+// them.
+
 // headline is a panel of the plot that opens the report.
 type headline struct {
 	label string

@@ -12,6 +12,9 @@ import (
 	"gonum.org/v1/plot/vg/draw"
 )
 
+// This file draws the benchmarks' main figures as bar charts in SVG. headline.go chooses those of
+// the report. A system is what was measured, such as colod or QEMU's own COLO.
+
 // Sizes in the plot of the headline figures, in points.
 const (
 	panelsPerRow = 3

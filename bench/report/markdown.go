@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// This file writes the benchmarks' results as Markdown. A Result has cases, a case has systems, and
+// a system has figures (report.go).
+
 // intro says what all figures have in common.
 const intro = "Written by `make bench-full`. Values are medians, with the lowest and the highest in brackets. There are three rounds, unless a table says otherwise. " +
 	"[benchmarks.md](../docs/dev/benchmarks.md) says how to repeat them, and what bounds them."

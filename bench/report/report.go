@@ -212,7 +212,7 @@ type Sheet struct {
 	values  map[[2]string][]float64 // by system and figure
 }
 
-// NewSheet makes one for the given systems; the first is the reference of all ratios.
+// NewSheet makes a Sheet for the given systems; the first is the reference of all ratios.
 func NewSheet(name string, systems ...string) *Sheet {
 	return &Sheet{name: name, systems: systems, values: make(map[[2]string][]float64)}
 }

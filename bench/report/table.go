@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
-// MaxWords bounds the report, counted as wc -w does. The figures that are worse than the base do
-// not count.
+// This file writes a benchmark's result as one Markdown table. A case is a load, and a system is
+// what ran it, such as colod or QEMU's own COLO (report.go).
+
+// MaxWords bounds the report, counted as wc -w does. The figures that are worse than an earlier
+// release's (base.go) do not count.
 const MaxWords = 4000
 
 // failureWords is how much of a failure's message the report shows. The JSON has all of it.

@@ -15,7 +15,7 @@ import (
 type Benchmark struct {
 	Name string // of the -only flag and, if it makes one result, of the result's file
 	What string // what is measured, a few words
-	Peer string // beside what; "" where there is nothing to stand beside
+	Peer string // what colod is compared with; "" if nothing
 	// Cases are the names that Options.Case takes; nil where there is one case.
 	Cases func() []string
 	// Run measures and fills the results' Name, Title, Rounds, How, Limits, Cases and Goals.
@@ -30,7 +30,7 @@ type Benchmark struct {
 // Options of a run, as the command line has them.
 type Options struct {
 	Quick   bool          // show that it works, in 20 s or less; no figure is quoted
-	Rounds  int           // 0 = the benchmark's own: see Or
+	Rounds  int           // 0 = the benchmark's own: see RoundsOr
 	Each    time.Duration // of one measurement; 0 = the benchmark's own
 	Case    string        // only these cases, separated by commas; "" = all
 	Profile string        // file for a CPU profile of colod's part; "" = none

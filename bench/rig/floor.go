@@ -13,7 +13,7 @@ import (
 
 const belowFloorPrefix = "error of the method: "
 
-// IsBelowFloor reports whether a failure is one of this package.
+// IsBelowFloor reports whether a failure's text comes from DescribeBelowFloor.
 func IsBelowFloor(failure string) bool { return strings.Contains(failure, belowFloorPrefix) }
 
 // DescribeBelowFloor returns the failure of a figure that is better than its floor.

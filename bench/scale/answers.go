@@ -22,7 +22,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// This file measures how long the VM's servers take to respond: web, redis and TLS.
+// This file measures how long the VM's servers take to respond: web, redis and TLS. A row is one
+// measurement (scale.go), and a subject is the VM under test (subject.go). The wire is the network
+// between the hosts.
 
 const (
 	equalPath      = "/static/16"

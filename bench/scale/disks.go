@@ -21,6 +21,10 @@ import (
 	"colod/deploy/lab/workload/pattern"
 )
 
+// This file measures how much the hosts read, and how long they take, to protect a large disk again
+// after a switchover or a takeover. A row is one measurement, and a session is one boot of a VM
+// (scale.go). A subject is the booted VM (subject.go).
+
 // diskChange is how much the VM writes to its disk before each change of roles.
 const diskChange = 16 * mib
 

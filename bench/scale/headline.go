@@ -14,7 +14,9 @@ import (
 )
 
 // This file runs the headline benchmark: a few rows, in short passes in which the systems take
-// turns.
+// turns. A row is one figure (headline_rows.go), and a pass measures each row once for each system.
+// The systems are colod and its peers, such as QEMU's own COLO. A session is one boot of a VM under
+// one system (scale.go).
 
 // ListHeadlineRows returns the names that Options.Case takes for the headline benchmark.
 func ListHeadlineRows() (names []string) {

@@ -14,7 +14,12 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// headlineRow is one figure of the headline benchmark. The floors of its row's table apply.
+// This file defines what the headline benchmark (headline.go) measures. The system current is this
+// colod, base is an earlier release, qemu is QEMU's own COLO, and native is unprotected. A session
+// is one boot of a VM (scale.go). A window collects the pauses of a stretch of time (subject.go).
+
+// headlineRow is one figure of the headline benchmark. It fails if it is better than is possible,
+// by the floors of its row's table (tables.go).
 type headlineRow struct {
 	name, title string
 	figure      figure

@@ -11,6 +11,11 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file measures large checkpoints: their pauses, and what they cost disk writes. The VM writes
+// memory that differs between its copies, so all of it must be sent. A row is one measurement, and
+// a session is one boot of a VM (scale.go). A window collects the pauses of a stretch of time
+// (subject.go).
+
 const (
 	mediumTitle = "24 MiB"
 	hugeTitle   = "200 MiB"
@@ -49,7 +54,8 @@ func (s *subject) measureSingle(t *rig.TB, add addFunc, size int64, n int) {
 	}
 }
 
-// suddenRow surprises the controller: a quiet VM writes memory as fast as it can.
+// suddenRow surprises the controller that schedules checkpoints (package pace): a quiet VM writes
+// memory as fast as it can.
 func suddenRow() row {
 	const size, quiet = 48 * mib, 1500 * time.Millisecond
 	return row{"sudden", largeTable, suddenTitle, loadLimit, func(t *rig.TB, s *subject, add addFunc) {

@@ -10,6 +10,10 @@ import (
 	"colod/deploy/lab/workload/guest"
 )
 
+// This file measures how long clients wait while the VM changes much memory, by writing, receiving
+// or reading files. A row is one measurement (scale.go), and a subject is the VM under test
+// (subject.go). The wire is the network between the hosts.
+
 const (
 	loadRate  = 20 * mib // per second
 	loadLimit = time.Minute

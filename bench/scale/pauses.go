@@ -8,6 +8,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file measures how long requested checkpoints pause an idle VM. A row is one measurement
+// (scale.go). A subject is the VM under test, and a window collects the pauses of its checkpoints
+// (subject.go).
+
 const idleTitle = "idle"
 
 func idleRow(z sizes) row {

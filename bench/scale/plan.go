@@ -6,6 +6,11 @@ import (
 	"colod/deploy/lab"
 )
 
+// This file plans the first tables of bench/REPORT.md. A session is one boot of a VM under one
+// system, and a row is a measurement in it (scale.go). The system current is this colod, and base
+// is an earlier release. qemu and careful are QEMU's own COLO at two checkpoint intervals, and
+// native is unprotected.
+
 const (
 	mib = 1 << 20
 	gib = 1 << 30

@@ -12,7 +12,8 @@ import (
 	"colod/bench/vmlab"
 )
 
-// programs are the two builds of colod. The VM always runs the current one.
+// programs are the two builds of colod that a benchmark compares: current is this tree, and base is
+// an earlier release. The program inside the lab's VM is always the current build.
 type programs struct {
 	current, base string // paths
 	baseName      string

@@ -10,6 +10,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file measures the loss of a primary: how long clients wait, and how long the VM stays
+// unprotected. A row is one measurement (scale.go), and a subject is the VM under test
+// (subject.go). "Peer" and "chain" both mean QEMU's own COLO (package qemucolo).
+
 const (
 	smallMemory = 256 * mib
 	// afterwards is how long the client goes on asking a VM that is protected again.

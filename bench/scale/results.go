@@ -11,6 +11,10 @@ import (
 	"colod/bench/rig"
 )
 
+// This file collects the measurements for the report's tables, and checks colod's goals, which are
+// the bounds in tables.go. A session is one boot of a VM under one system, such as colod or QEMU's
+// own COLO, and a row is a measurement in it (scale.go).
+
 // figure is a column of a table.
 type figure struct{ name, unit, better string }
 

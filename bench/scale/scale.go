@@ -26,12 +26,13 @@ var Benchmark = rig.Benchmark{
 // system is what runs the VM.
 type system string
 
-// The systems, by the names that -system takes.
+// The systems, by the names that -system takes. current is this tree, qemu is QEMU's own COLO at
+// its default interval, and native is a VM without protection.
 const (
 	current system = "colod"
 	base    system = "base" // an earlier release
 	qemu    system = "qemu"
-	careful system = "qemu-250" // with the interval period.Careful
+	careful system = "qemu-250" // QEMU's own COLO with the interval rig.CarefulPeriod
 	native  system = "native"
 )
 

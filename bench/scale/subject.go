@@ -21,6 +21,10 @@ import (
 	"colod/qmp"
 )
 
+// This file boots the VM of a benchmark, and records its checkpoints. A system is what runs the VM:
+// colod, QEMU's own COLO (qemu and careful), or nothing but QEMU (native). A session describes one
+// boot (scale.go). The wire is the network between the hosts.
+
 // subject is a VM that runs under one of the systems.
 type subject struct {
 	system system

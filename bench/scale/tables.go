@@ -10,6 +10,10 @@ import (
 	"colod/deploy/lab"
 )
 
+// This file defines the first tables of bench/REPORT.md: their texts, their columns, and the goals
+// that colod should meet. A floor is the best value that is possible, so a better one shows an
+// error of the method (rig/floor.go).
+
 // table is a section of the report.
 type table struct {
 	name, title string

@@ -20,8 +20,10 @@ import (
 	"colod/deploy/lab"
 )
 
-// Captures measures nothing. It leaves what is needed to check the causes that reports name. A
-// report gives only the connection, the place and the time. Its true cause comes from the captures:
+// Captures measures nothing. It runs Debian's servers under load, and saves colod's reports of
+// divergences with packet captures of both copies. With these, one can check the causes that the
+// reports name. A report gives only the connection, the place and the time. Its true cause comes
+// from the captures:
 //
 //   - Different bytes: the field that differs in both copies' decoded messages. TLS is decrypted
 //     with the clients' keys. SSLKEYLOGFILE names a file within the clients' root directory, and

@@ -15,6 +15,9 @@ import (
 	"colod/deploy/lab"
 )
 
+// This file lists the servers that the benchmark loads in its Debian VM, and runs their real
+// clients through the script clients.sh.
+
 //go:embed clients.sh
 var clients string
 

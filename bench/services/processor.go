@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// This file measures for how long a VM does no work, from the scheduler's statistics of its vCPU
+// thread.
+
 // processor is the thread of a VM's only vCPU, as the path of its schedstat file.
 type processor string
 

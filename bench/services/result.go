@@ -7,6 +7,10 @@ import (
 	"colod/bench/rig"
 )
 
+// This file makes the result of the benchmark of Debian's servers, with the goals that colod should
+// meet. The system lockstep is colod in its default mode (services.go). A paced load sends at a
+// fixed rate (loads.go).
+
 // summarize makes the result, with the figures that are wanted.
 func (r *runner) summarize() *report.Result {
 	res := &report.Result{

@@ -23,10 +23,11 @@ var Benchmark = rig.Benchmark{
 	Cases: caseNames, Run: run,
 }
 
-// The systems, by the names that -system takes. The last two are the modes of this version.
+// The systems, by the names that -system takes. native is a VM without colod. The last two are the
+// modes of this version.
 const (
 	native   = "native"
-	base     = "base" // an earlier release in lockstep. Further ones of -base have their names after this
+	base     = "base" // an earlier release in lockstep. Further releases of -base are called "base NAME"
 	lockstep = "lockstep"
 	epoch    = "epoch"
 )

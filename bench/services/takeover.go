@@ -9,6 +9,9 @@ import (
 	"colod/bench/rig"
 )
 
+// This file measures a takeover while real clients use the VM's Debian servers (loads.go). It
+// counts the failed operations, and times how long the VM stays unprotected.
+
 const (
 	callsTitle   = "A takeover: SIP beside a busy PostgreSQL"
 	streamsTitle = "A takeover: all services over TCP at once"

@@ -20,7 +20,8 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// vm is a VM in a lab that runs Debian with all servers.
+// vm is a VM in a lab that runs Debian with all servers. Its system says how it is protected: by
+// this colod in lockstep or epoch mode, by an earlier release (base), or not at all (services.go).
 type vm struct {
 	*lab.Lab
 	disk       string
@@ -92,8 +93,8 @@ func (g *vm) isProtected() bool { return g.system != native && g.system != TwoAt
 
 func (g *vm) isBase() bool { return strings.HasPrefix(g.system, base) }
 
-// openSwitch logs in for setIdle, because a login for each turn would take seconds. It starts sipp
-// again without its watchdog, which ends it when it has been stopped ten times.
+// openSwitch logs in for setIdle, because a login for each turn would take seconds. It starts the
+// SIP server sipp again without its watchdog, which ends it when it has been stopped ten times.
 func (g *vm) openSwitch(t *rig.TB) {
 	cmd := g.makeLogin(t.Context(), `systemctl stop sip; sipp -sn uas -nostdin -i `+g.IPv4OfVM()+` -p 5060 -watchdog_interval 0 >/dev/null 2>&1 &
 		until ss -Hlnu sport 5060 | grep -q .; do kill -0 $! || exit; sleep 0.2; done

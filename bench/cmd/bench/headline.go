@@ -10,6 +10,10 @@ import (
 	"colod/bench/scale"
 )
 
+// This file runs the headline benchmark, which is the command's default. It measures a few main
+// figures in repeated passes, in each of which colod and its rivals take turns
+// (bench/scale/headline.go).
+
 // headlineDir gets the files of a whole run of the headline benchmark.
 const headlineDir = "bench/headline"
 
