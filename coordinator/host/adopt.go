@@ -1,7 +1,8 @@
 package host
 
 // This file has the host's part in adopting a VM that another program has started: it inspects the
-// QEMU, claims it, and puts colod's network path on its tap.
+// QEMU, claims it, and puts colod's network path on its tap. The network path is the set of devices
+// and filters between the VM's tap and its bridge (package netfilter).
 
 import (
 	"context"

@@ -77,9 +77,9 @@ func findFacts(ctx context.Context, binary string, kvm bool) registry.Node {
 	return f
 }
 
-// vmCPUs returns those of placement's CPU models that a VM can have on this host. The old model
-// is always among them: KVM on Intel hosts reports that it lacks AMD's virtualisation, but no VM
-// gets that feature anyway.
+// vmCPUs returns those of placement's CPU models that a VM can have on this host. The default
+// model, placement.OldCPU, is always among them: KVM on Intel hosts reports that it lacks AMD's
+// virtualisation, but no VM gets that feature anyway.
 func vmCPUs(all []*qmp.Abilities) []string {
 	models := qmp.ListCPUModels(all, placement.CPUs)
 	if !slices.Contains(models, placement.OldCPU) {

@@ -30,6 +30,10 @@ import (
 	"colod/qmp/relay"
 )
 
+// A path in this file is a VM's network path: the devices and filters between its tap and its
+// bridge. The data path handles the VM's frames on that path. A relay carries the VM's memory and
+// checkpoints between the two QEMUs.
+
 // Host is the Platform of a real host.
 type Host struct {
 	runDir   string
@@ -173,7 +177,7 @@ func (h *Host) OpenDataPath(p *config.Pair, path platform.Path, log zerolog.Logg
 	return hostDataPath{px, conns}, nil
 }
 
-// Link secures a connection of class net.
+// Link secures a connection of class net, which joins the data paths of two hosts.
 func (h *Host) Link(ctx context.Context, raw net.Conn, conf *tls.Config, server bool, hello proxy.Hello, check func(proxy.Hello) error) (platform.NetLink, error) {
 	l, err := proxy.Handshake(ctx, raw, conf, server, hello, check)
 	if err != nil {

@@ -16,6 +16,10 @@ import (
 	"colod/qmp"
 )
 
+// This file checks that two hosts have the same CD images for a VM. The primary's host puts the
+// size and a short digest of each image into pair.Prepare, its request for a secondary. The other
+// host compares them with its own files.
+
 // CDROMSizes returns the sizes of the VM's CD images on this host, in bytes; 0 for an image that
 // cannot be read.
 func CDROMSizes(p *config.Pair) []int64 {
@@ -119,8 +123,9 @@ func OtherCDROM(p *config.Pair, primary *pair.Prepare, here, there string) strin
 	return ""
 }
 
-// compareCDROMs compares the sizes of a running VM's CDs with the configured images. It looks only
-// at CDs whose block nodes have the names that colod gives them.
+// compareCDROMs compares the configured images with the CDs of a VM that colod is to adopt, by
+// their sizes (see compare.go). It looks only at CDs whose block nodes have the names that colod
+// gives them.
 func compareCDROMs(p *config.Pair, got []foreignDisk) []api.Misfit {
 	var all []api.Misfit
 	for i, path := range p.CDROMs {

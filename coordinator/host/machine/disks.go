@@ -13,6 +13,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file turns a VM's configured disks into a disk.Layout, with which package disk works. It
+// also makes the images ready before QEMU is launched.
+
 // Disks returns the layout of a VM's disks on this host. Their overlays and ledger are stored below
 // stateDir. An overlay keeps a secondary's writes since the last checkpoint apart from its image.
 // The ledger notes an unfinished copy or takeover.

@@ -14,6 +14,9 @@ import (
 	"colod/qmp"
 )
 
+// This file finds the UEFI firmware for a VM, and keeps the file of its UEFI variables on this
+// host. The firmware stores its settings in those variables, such as the boot entries.
+
 // Variables returns the path of the VM's UEFI variables on this host; "" for a VM without UEFI.
 func Variables(p *config.Pair, stateDir string) string {
 	switch {

@@ -8,6 +8,9 @@ import (
 	"colod/qmp"
 )
 
+// This file reads the hardware and the state of a QEMU that another program has started. compare.go
+// checks the result against the VM's configuration before colod adopts the VM.
+
 // Inspect asks a running QEMU for all that [Compare] needs, except the fields Ports and Variables.
 func Inspect(ctx context.Context, qemu *qmp.QEMU) (*Running, error) {
 	q := qemu.Monitor()

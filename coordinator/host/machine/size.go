@@ -99,7 +99,7 @@ func (l Last) Compare(own Size) *api.GuestSize {
 // LastFile is the name of the file in which a host stores [Last], in the VM's state directory.
 const LastFile = "size"
 
-// LastKind is the kind of that file.
+// LastKind is the tag by which package statefile recognises the format of that file.
 const LastKind = "colod-size-1"
 
 // ReadLast reads the size that the host with this state directory remembers for a VM. The error is

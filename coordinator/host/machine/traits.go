@@ -9,10 +9,12 @@ import (
 	"colod/qmp"
 )
 
-// ChooseTraits returns the hardware traits of a VM that boots on this host now. The usual MTU is
-// not advertised to the VM, because Linux would refuse to raise it later. Nor is a bridge's larger
-// MTU, because it says nothing about the VM's neighbours. Traits are details of the hardware that
-// are no keys of the configuration. They are fixed at the boot, and each secondary gets the same.
+// This file chooses a VM's traits, which are details of its virtual hardware that are no keys of
+// the configuration. They are fixed when the VM boots, and each secondary gets the same traits.
+
+// ChooseTraits returns the hardware traits of a VM that boots on this host now. The usual MTU of
+// 1500 is not advertised to the VM, because Linux would refuse to raise it later. Nor is a bridge's
+// larger MTU, because it says nothing about the VM's neighbours.
 func ChooseTraits(p *config.Pair) hardware.Traits {
 	t := hardware.Traits{NoVAPIC: true}
 	for _, card := range p.Cards() {

@@ -8,7 +8,8 @@ import (
 	"colod/qmp"
 )
 
-// Adopter takes over QEMUs that another program has started.
+// Adopter takes over QEMUs that another program has started. It is a part of [Platform]. A [Path]
+// is the set of devices and filters between a VM's tap and its bridge.
 type Adopter interface {
 	// TakePath is OpenPath for the tap of a running VM. The tap may be a port of the VM's bridge.
 	TakePath(p *config.Pair) (Path, error)

@@ -67,8 +67,7 @@ const (
 	AskTimeout = 200 * time.Millisecond
 )
 
-// Path is the VM's network path through the kernel. It is *netfilter.Path, except for the type of
-// the mode.
+// Path is the VM's network path through the kernel. *netfilter.Path implements it.
 type Path interface {
 	proxy.Path
 	// Detach leaves the path's devices and filters in place. Remove removes them.

@@ -15,7 +15,8 @@ import (
 )
 
 // DataPath is a data path without frames. It follows the rules of package proxy on which call is
-// possible in which role.
+// possible in which role. The roles are "idle" (just opened), "muted" (output is blocked), "solo"
+// (unprotected), "primary" and "secondary".
 type DataPath struct {
 	events func(proxy.Event)
 

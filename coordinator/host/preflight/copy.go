@@ -13,6 +13,9 @@ import (
 	"colod/qmp/disk"
 )
 
+// This file checks whether this host could receive a copy of a VM, and so run its secondary. A
+// Problem (fit.go) names the key of the configuration, what is wrong, and how to fix it.
+
 // CheckCopy returns why this host's bridges and files would keep it from running a secondary. cds
 // and data are the sizes on the primary's host. It starts no QEMU, so it can be repeated often.
 func CheckCopy(p *config.Pair, stateDir string, cds, data []int64) []Problem {

@@ -21,7 +21,8 @@ import (
 )
 
 // This file checks a VM's images on this host: whether they can be created, and whether they can
-// have their configured sizes.
+// have their configured sizes. A thin disk is one whose image could grow by more than its file
+// system has free.
 
 // image is what this host has of a disk. It is read without qemu-img, which the locks of a running
 // VM would refuse.

@@ -28,6 +28,9 @@ import (
 	"colod/qmp"
 )
 
+// An entry is the configuration of one VM (config.Pair). Its machine is the virtual hardware that
+// QEMU makes from it. The daemon and the commands call [Host.Check] with a VM's old and new entry.
+
 // Problem is one reason why this host cannot run a VM, or a warning.
 type Problem struct {
 	Key        string // of the VM's entry, or of the host

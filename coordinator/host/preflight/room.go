@@ -15,8 +15,8 @@ import (
 	"colod/qmp/disk"
 )
 
-// Room is the disk space that a host has reserved for copies under way. The zero value has no
-// reservations.
+// Room is the disk space that a host has reserved for copies under way, each of which brings a VM's
+// disks here for a new secondary. The zero value has no reservations.
 type Room struct {
 	mu       sync.Mutex
 	promised map[any][]growth // by owner

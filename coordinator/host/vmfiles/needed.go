@@ -23,8 +23,8 @@ import (
 	"colod/qmp"
 )
 
-// VM lists the files that a VM's entry names. Their links and image headers may change, so [Find]
-// reads those each time.
+// VM lists the files that a VM's entry in the configuration names. Their links and image headers
+// may change, so [Find] reads those each time.
 type VM struct {
 	Name  string `json:"name"`
 	Files []File `json:"files"`
@@ -144,7 +144,9 @@ func readBackingLists(stateDir string) map[string][]string {
 	return all
 }
 
-// ListBeside returns the files that colod has named after an image: snapshots, and former images.
+// ListBeside returns the files that colod has named after an image: snapshots, the copy for a
+// rollback, and earlier images that were kept when another host's image replaced them
+// (qmp/disk/aside.go).
 func ListBeside(image string) (all []string) {
 	real := realpath.Resolve(image)
 	files, _ := os.ReadDir(filepath.Dir(real)) // none in a directory that is missing
