@@ -15,6 +15,9 @@ import (
 	"colod/internal/sys/netconn"
 )
 
+// This file finds a QEMU that already runs, and connects to it or ends it. Each QEMU has a run
+// directory with its sockets and its registry, a file that records the process (registry.go).
+
 // Adopt takes over a running QEMU after colod was restarted. at is QEMU's run directory, or the QMP
 // socket of a QEMU that colod did not start (it then has no second monitor for emergencies).
 //

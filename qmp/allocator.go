@@ -6,6 +6,8 @@ import (
 	"strings"
 )
 
+// This file lets QEMU use the memory allocator jemalloc, which shortens the pauses of checkpoints.
+
 // jemallocDirs are where distributions have jemalloc's library: Debian and Ubuntu, Fedora and SUSE,
 // Arch.
 var jemallocDirs = []string{"/usr/lib/x86_64-linux-gnu", "/usr/lib64", "/usr/lib"}

@@ -18,6 +18,10 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file finds the backing files of a disk image, from which QEMU reads what the image itself
+// lacks, and decides which of them QEMU may open. Private files are those of colod and of other VMs
+// ([QEMUConfig.Private]).
+
 // maxBacking is the longest chain of backing files that is followed.
 const maxBacking = 16
 

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file finds out which tap each network card of a running QEMU uses. colod needs that to adopt
+// a VM with several cards.
+
 // CardTaps are the taps that the VM's network cards are on, by the cards' MAC addresses. Cards on
 // something else are left out.
 func (v *QEMU) CardTaps(ctx context.Context) (map[string]string, error) {

@@ -9,6 +9,12 @@ import (
 	"time"
 )
 
+// This file has the COLO procedures of one QEMU: prepare a secondary, start COLO, take a
+// checkpoint, and leave COLO when the other copy is lost. To QEMU, COLO is a migration that never
+// ends. It begins with the first copy, which sends all of the VM's memory while the VM runs
+// (first_copy.go). The second monitor is a further QMP connection, for commands that must not wait
+// (emergency.go).
+
 const (
 	// idleDelay is QEMU's own checkpoint period in ms, so long that only colod triggers
 	// checkpoints.
@@ -27,7 +33,7 @@ const (
 )
 
 // PrepareSecondary makes a QEMU launched with incoming listen for the primary's state on the unix
-// socket at sock, which must not exist. Each generation needs a new path.
+// socket at sock, which must not exist. Each new secondary needs a new path.
 func (v *QEMU) PrepareSecondary(ctx context.Context, sock string) error {
 	return v.PrepareSecondaryAt(ctx, "unix:"+sock)
 }

@@ -20,9 +20,10 @@ import (
 )
 
 // This file derives QEMU's sandbox from its command line: the files, sockets and network that QEMU
-// may reach.
+// may reach. Package sandbox enforces the result. "Cell" in a name means that sandbox.
 
-// Words of [QEMUConfig.Reach] that are no paths.
+// [QEMUConfig.Reach] lists what the administrator allows QEMU besides. These are its values that
+// are no paths.
 const (
 	ReachNetwork    = "network"
 	ReachEverything = "everything" // no confinement at all

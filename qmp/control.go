@@ -2,6 +2,9 @@ package qmp
 
 import "context"
 
+// This file has the simple commands to QEMU: those that ask for its state, and those that pause,
+// resume, reset or end the VM.
+
 // Status is QEMU's run state.
 type Status struct {
 	Status  string `json:"status"` // running, paused, colo, inmigrate, postmigrate, shutdown...

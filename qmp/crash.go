@@ -11,6 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file gives a VM the devices that report a crash of its operating system, and takes a
+// screenshot, which shows such a crash.
+
 // crashDevices are the devices by which QEMU notices that a VM has crashed: its operating system
 // reports a panic, or stops feeding a watchdog. A VM has one device of each kind.
 var crashDevices = []struct {

@@ -6,6 +6,11 @@ import (
 	"fmt"
 )
 
+// colod starts each QEMU with two monitors. This file manages the second one, which stays free
+// while a command hangs on the main monitor. An out-of-band command runs in QEMU's monitor thread,
+// so it does not need QEMU's main loop. The state stream is the migration connection to the other
+// copy.
+
 // Yank breaks QEMU's state stream out of band, which works even while the main loop hangs reading
 // from a peer that froze. It goes over the second monitor, or, where that is gone or was never
 // there, over the main one. No stream to break is no error.

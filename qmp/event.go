@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file has the events that QEMU sends on its monitor, and delivers each event to all
+// subscribers.
+
 // Names of the events that colod acts on (QEMU qapi/run-state.json, qapi/migration.json).
 const (
 	EventStop      = "STOP"      // vCPUs are paused

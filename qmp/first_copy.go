@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// This file follows the first copy, which sends all of a running VM's memory to a new secondary. It
+// reports the progress, and makes sure that the copy ends.
+//
 // A VM may change memory faster than the stream carries it. QEMU then takes processor time from the
 // VM, in steps, until the first copy catches up (auto-converge). QEMU gives the time back when the
 // copy ends in any way, and so also when colod dies, since the stream ends with colod. Between

@@ -15,6 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file lets colod manage a QEMU that another program has started, and give a QEMU up again.
+// colod manages a QEMU while the registry names it. That is a file in QEMU's run directory
+// (registry.go).
+
 // Foreign says how a running QEMU that colod did not start is reached. It is stored as JSON.
 type Foreign struct {
 	Name    string `json:"Name"`    // the VM's name

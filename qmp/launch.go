@@ -24,6 +24,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file builds QEMU's command line from a [QEMUConfig], starts the process, and connects to its
+// two monitors. It also writes the registry, the file by which a restarted colod finds that QEMU
+// again (registry.go). incoming is set for a QEMU that receives the VM from another host.
+
 const (
 	defaultBinary = "qemu-system-x86_64"
 

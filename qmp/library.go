@@ -8,6 +8,9 @@ import (
 	"github.com/digitalocean/go-qemu/qmp/raw"
 )
 
+// This file adapts a [Monitor] to the library go-qemu, so that colod can use that library's Go
+// types for QMP commands.
+
 // typed offers the commands of go-qemu with their types, which are of QEMU 2.11, over our
 // transport. The commands end with ctx.
 func (m *Monitor) typed(ctx context.Context) *raw.Monitor { return raw.NewMonitor(library{ctx, m}) }

@@ -13,11 +13,14 @@ import (
 	"time"
 )
 
+// This file builds QEMU's arguments for the VM's network cards (NICs). It also asks a QEMU program
+// which features it has.
+
 // tunnelProps are the properties by which a virtio NIC offers to carry TCP in a VXLAN or Geneve
 // tunnel of the VM in segments of up to 64 KiB. QEMU has them since 10.2, on by default with
 // machine types since then and a host's kernel since 6.17. Packet sockets pass such segments
-// without any information about the tunnel, and no kernel can cut them then: the guest has to do
-// it.
+// without any information about the tunnel, and no kernel can cut them then. So the VM's operating
+// system has to cut them.
 var tunnelProps = []string{"host_tunnel", "host_tunnel_csum", "guest_tunnel", "guest_tunnel_csum"}
 
 // nics are the VM's network cards; none without a tap.

@@ -12,6 +12,9 @@ import (
 	"colod/qmp/agent"
 )
 
+// This file gives a VM the virtio-serial port through which colod talks to the QEMU guest agent
+// (package agent), and finds the unix socket behind that port.
+
 const (
 	agentBackend = "agent" // the ID of the port's backend, by which colod finds the socket of an adopted QEMU
 	agentSlot    = "0x1c"  // on the PCI bus, far from the slots that QEMU gives to network cards and disks

@@ -10,6 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file sends commands to QEMU with the least delay, above all the trigger of a checkpoint. The
+// transport (transport.go) is the monitor's connection, and a call is a command that awaits its
+// reply.
+
 // Prime gives QEMU all of a command but its last byte. [Monitor.Fire] gives it that byte.
 //
 // QEMU's monitor reads its socket byte by byte, with seven system calls for each

@@ -10,6 +10,8 @@ import (
 	"slices"
 )
 
+// This file starts short-lived QEMUs that run no real VM. They show what a QEMU program supports.
+
 // Info is what [Probe] found out about a QEMU program.
 type Info struct {
 	Binary  string // full path

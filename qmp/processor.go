@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// This file chooses the flags of the VM's CPU model, and asks a running QEMU which processor its VM
+// has.
+
 // counterFlags let a VM run its timers (tsc-deadline) or its clock (invtsc) by the processor's time
 // stamp counter. With KVM the secondary has a counter of its own, which no checkpoint corrects:
 // each checkpoint writes the primary's value, and KVM takes a write that is within a second of what

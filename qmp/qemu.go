@@ -106,7 +106,7 @@ const (
 	FileLog      = "qemu.log"    // QEMU's stdout and stderr
 	FileConsole  = "console.log" // what the VM printed on its first serial port
 	FileAgent    = "agent.sock"  // guest agent
-	FileSnapshot = "disks.sock"  // disks as they were when a backup began
+	FileSnapshot = "disks.sock"  // QEMU's NBD server, for backups and comparisons of disks
 
 	FileConsoleIn  = "console.in"  // pipe: the input of that serial port
 	fileConsoleOut = "console.out" // leads nowhere

@@ -19,6 +19,9 @@ import (
 	"colod/internal/sys/sandbox"
 )
 
+// This file reads a running VM's memory out of the QEMU process, with Linux's system calls. It also
+// measures that process's CPU time. [RAM] (ram.go) knows where the memory is in that process.
+
 const (
 	pageSize = 4096
 	// maxPieces is how many pieces one system call takes (IOV_MAX).

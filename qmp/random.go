@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file knows the sources of random numbers in a VM. They give the two copies different
+// numbers, and output that depends on those numbers causes a checkpoint.
+
 // EntropyDevice gives a VM random bytes from its host's kernel. The guest's kernel mixes them into
 // its pool, so they make the two copies differ only when it reseeds, about once a minute. RDRAND
 // can do so each time a program draws a number.

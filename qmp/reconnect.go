@@ -11,6 +11,9 @@ import (
 	"colod/internal/sys/netconn"
 )
 
+// This file connects to QEMU's main monitor again when the connection is lost. A transport
+// (transport.go) reads and writes the monitor's messages, and outlives its connections.
+
 // reconnectWait is how long a lost connection is left alone before the next attempt.
 const reconnectWait = 100 * time.Millisecond
 

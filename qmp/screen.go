@@ -8,6 +8,9 @@ import (
 	"colod/internal/util/lazyre"
 )
 
+// This file gives a VM a screen that VNC viewers can reach, and chooses its display device. The
+// device matters because some devices slow the secondary down at each load of a checkpoint.
+
 // displays are QEMU's devices with a screen.
 var displays = lazyre.New(`^(VGA|.*-vga|.*-vga-.*|virtio-gpu.*|ramfb|bochs-display|ati-vga|qxl)$`)
 

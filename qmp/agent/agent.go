@@ -38,8 +38,8 @@ const Port = "org.qemu.guest_agent.0"
 // ErrSilent says that no agent has answered: it is not installed, not started, or busy.
 var ErrSilent = errors.New("the guest agent does not answer (in the VM: install and start qemu-guest-agent)")
 
-// silence is ErrSilent with its cause, which says nothing to people: a deadline, or an end of the
-// connection.
+// silence is ErrSilent with its cause: a deadline, or the end of the connection. Its message leaves
+// the cause out, because that would not help an administrator.
 type silence struct{ cause error }
 
 func (s silence) Error() string   { return ErrSilent.Error() }
@@ -79,7 +79,7 @@ type Client struct {
 	late *advance      // an adjustment of the clock whose end is not known
 
 	following sync.Mutex // held by whoever uses the setter
-	setter    *setter    // nil: none
+	setter    *setter    // the program in the VM that sets its clock (setter.go); nil: none
 	started   time.Time  // when the last setter was started
 
 	starting  sync.Mutex // held while [Client.Exec] starts a command

@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+// This file measures and corrects the VM's clock through the guest agent. The clock falls behind
+// because it stops while the VM is paused, as in each checkpoint. setter.go has a faster way for
+// frequent corrections.
+
 // Lag is how far the VM's clock is behind this host's, and how exact that is: the true value
 // differs from lag by at most within.
 func (c *Client) Lag(ctx context.Context) (lag, within time.Duration, err error) {

@@ -9,6 +9,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file has the guest agent's simple commands: ping, shutdown, the freeze of file systems for a
+// backup, and the start of colod's own programs in the VM. A command with late set does no harm if
+// the agent runs it after the caller has given up (agent.go).
+
 const (
 	thawLimit = 10 * time.Second // for the thaw that undoes a failed freeze
 	downLimit = 10 * time.Second // for the commands that shut Windows down

@@ -11,7 +11,8 @@ import (
 
 // This file runs an administrator's command in the VM. The agent starts the command, collects its
 // output, and gives output and status to the first caller that asks after its end. Then it forgets
-// the command. So a start is repeated only after a refusal, and a lost answer is never replaced.
+// the command. So colod repeats a start only if the agent has refused it, and cannot ask again for
+// a result that was lost.
 
 // MaxOutput is how many bytes the agent keeps of each of a command's two outputs
 // (GUEST_EXEC_MAX_OUTPUT in qga/commands.c).

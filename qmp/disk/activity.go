@@ -19,7 +19,9 @@ import (
 )
 
 // The activity log names the regions in which the two images may differ after the loss of the
-// primary. docs/dev/resync.md has the argument.
+// primary. docs/dev/resync.md has the argument. A session is one period of protection with one
+// secondary. In a round, both hosts flush their images, so that the log can forget older writes.
+// The quorum is QEMU's block node that sends each write to both images.
 //
 // QEMU reports the writes through a trap: a copy-before-write filter above the quorum. Before the
 // first write to a block of 64 KiB passes, the filter sends the block's old content to its target,

@@ -19,6 +19,10 @@ import (
 
 // This file keeps a host's former images, under another name, while another host's images are
 // copied in their place. An operator can then still choose the former images.
+//
+// A former image is renamed to PATH.former, where PATH is the image file with its links resolved
+// (Disk.place). One that must stay for good gets a name with .undamaged (keptName). The ledger
+// (ledger.go) is this host's file on the state of its images, and records how far the exchange is.
 
 // aside is where the former image is kept while another host's is copied to the disk's path.
 func (d *Disk) aside() string { return d.place() + ".former" }

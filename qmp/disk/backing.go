@@ -6,6 +6,9 @@ import (
 	"colod/qmp"
 )
 
+// This file finds the backing files of a VM's qcow2 images, from which QEMU reads what an image
+// itself lacks. It also says which of them qemu-img may read in its sandbox (see qmp.BackingList).
+
 // basedOn returns the backing files that the disk's image names. A raw disk has none, whatever its
 // guest has written to its first sectors.
 func (d *Disk) basedOn() []string {

@@ -10,6 +10,10 @@ import (
 	"colod/qmp"
 )
 
+// This file records which blocks the VM has written, so that a host which returns needs only those
+// blocks. A session is one period of protection with one secondary. The quorum is QEMU's block node
+// that sends each write to both hosts' images.
+//
 // Changes are recorded in bitmaps of the quorum node, which live in QEMU's memory: the present
 // bitmap, and the one before it. They begin when the two images are equal, and are renewed from
 // time to time while the VM is protected, so that they stay small. The older bitmap is kept for one

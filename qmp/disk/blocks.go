@@ -18,6 +18,9 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file reads an image through QEMU's NBD server, and computes the digests of its blocks.
+// compare.go exchanges them with the other host.
+//
 // Two images are compared by digests of their blocks, which are as large as the range of one bit in
 // QEMU's bitmaps.
 //

@@ -11,6 +11,12 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file limits the comparison of two hosts' images to the places that may differ after a
+// failure. A session is one period of protection with one secondary. Its activity log (activity.go)
+// names the regions that the primary was writing, and QEMU's bitmaps have the later writes. A round
+// is a numbered moment in a session at which both images were flushed. A bitmap with givenSuffix
+// (given.go) has the writes since the end of a session.
+
 // Changes says where two hosts' images, which were last equal in a session, may differ: in the
 // regions of the session's activity log, and in what this QEMU has recorded since.
 type Changes struct {

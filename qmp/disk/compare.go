@@ -12,7 +12,9 @@ import (
 	"colod/qmp/nbd"
 )
 
-// This file has the protocol by which two hosts compare their images by digests.
+// This file has the protocol by which two hosts compare their images by digests. A chunk is up to
+// 16 MiB of a disk, and has one digest for each block of 64 KiB. The digester in blocks.go computes
+// them.
 
 // The primary's host asks the other host for the digests of one chunk after the other, with several
 // requests under way, so that both hosts read at the same time. The connection begins with a salt

@@ -9,13 +9,15 @@ import (
 )
 
 // This file checks, before a copy, that the VM's recorded writes explain each difference between
-// the two hosts' images. See [activitylog.Crosscheck].
+// the two hosts' images. See [activitylog.Crosscheck]. The writes are recorded in QEMU's bitmaps
+// (bitmap.go) and in the activity logs (activity.go). Each record belongs to a session, which is
+// one period of protection with one secondary.
 
 func (s *Sync) isCrosschecked(i int) bool { return s.Crosscheck != nil && s.Crosscheck.Terms[i] != "" }
 
 // crosscheckDisk returns [ErrUnexplained] unless a bitmap or an activity log has each of the parts
-// in which a disk differs. It needs no trail: QEMU has bitmaps only since its last session, and the
-// content shows whether the other image is from then.
+// in which a disk differs. It needs no [Trail], the other host's note of its last session: QEMU has
+// bitmaps only since its last session, and the content shows whether the other image is from then.
 func (l *Layout) crosscheckDisk(ctx context.Context, q QMP, s *Sync, i int, differs []nbd.Range) error {
 	if len(differs) > 0 && s.Crosscheck.Terms[i] == activitylog.Nowhere {
 		return ErrUnexplained

@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// This file copies only the changed blocks of a disk to the other host, with a backup job of QEMU.
+// A mirror job (sync.go) runs at the same time, and passes the VM's new writes on. A quorum is a
+// block node that sends each write to all its children.
+
 // delta copies what was written since the images were equal, as it was when its backup job starts.
 // What the VM writes meanwhile waits until its old content was copied, and is then mirrored over
 // it. If that cannot be copied, the write fails, and QEMU stops the VM (block/copy-before-write.c).

@@ -11,6 +11,11 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file compares the images of both hosts before a copy, and turns the differences into a
+// bitmap in QEMU. The copy (sync.go) then sends only those blocks. compare.go has the exchange of
+// digests. Bitmaps are named after a session, which is normally one period of protection
+// (bitmap.go).
+
 // Compare says how to find out what the other host's images lack, where no bitmap on this host
 // records it.
 type Compare struct {

@@ -8,6 +8,10 @@
 // secondary has written. A checkpoint empties both. A takeover commits them into the base while the
 // VM runs.
 //
+// A session is one copy of the VM to a secondary, with the protection that follows. Bitmaps, logs
+// and the ledger carry its name. A block node is one layer of a disk in QEMU, such as the quorum or
+// an image, and the layers together are the block graph. layout.go names the nodes.
+//
 // The package is in three parts. Planning (layout.go, graph.go) is pure. The procedures (sync.go,
 // secondary.go, leave.go, bitmap.go) send commands to one QEMU. What is kept on the host (image.go,
 // overlay.go, ledger.go) is checked before a launch, so that an operator reads a cure and not a

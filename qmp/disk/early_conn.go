@@ -9,6 +9,10 @@ import (
 	"sync/atomic"
 )
 
+// An early write is a disk write that colod confirms to the primary's QEMU before the other host
+// has it. early.go has the rules for that. This file adds the I/O and the waiting, for one NBD
+// connection.
+
 var errNeverArrived = errors.New("the disk connection has ended before the other host had all writes")
 
 // earlyConn applies [earlyWrites] to a connection of the primary's QEMU. Read returns QEMU's

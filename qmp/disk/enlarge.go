@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// A disk is enlarged while the VM runs. QEMU resizes no image below a quorum, and removes no quorum
-// that a device is on. So the VM is paused for a moment, and its device is moved: to a placeholder,
-// to the bare image, where QEMU enlarges it and notifies the VM, and by way of the placeholder to a
-// new quorum.
+// A disk is enlarged while the VM runs. Its device is on a quorum, the block node that sends each
+// write to both hosts' images. QEMU resizes no image below a quorum, and removes no quorum that a
+// device is on. So the VM is paused for a moment, and its device is moved: to a placeholder, to the
+// bare image, where QEMU enlarges it and notifies the VM, and by way of the placeholder to a new
+// quorum.
 //
 // The placeholder is made before the pause and removed after it. It marks the pause as colod's, so
 // that [Layout.Settle] can end it if colod was killed. It fails every request: a VM that ran on it

@@ -11,6 +11,10 @@ import (
 	"colod/qmp"
 )
 
+// This file turns QEMU's events about disk errors into a [Fault], which says whose image has
+// failed. It tells that by the name of the block node or job in the event. layout.go, gate.go and
+// replica.go explain those names.
+
 // Names of the events by which QEMU reports disk errors (QEMU qapi/block-core.json).
 const (
 	EventIOError   = "BLOCK_IO_ERROR"
@@ -18,10 +22,10 @@ const (
 	EventJobEnded  = "BLOCK_JOB_COMPLETED"
 )
 
-// Where says which leg of a replicated disk failed.
+// Where says which part of a replicated disk has failed.
 type Where uint8
 
-// The legs.
+// The parts that can fail.
 const (
 	_      Where = iota
 	Local        // this host's image; the other host's image is intact

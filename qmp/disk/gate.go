@@ -10,7 +10,7 @@ import (
 )
 
 // While both images take every write, the VM's writes pass these block nodes on their way to the
-// quorum:
+// quorum, which sends each write to both images:
 //
 //	device -> bounce -> [zeros ->] gate -> [trap ->] [snapshot ->] quorum
 //
@@ -24,8 +24,9 @@ import (
 // Since QEMU 9.1 that filter forgets that zeros may become holes. Where holes are wanted, the block
 // node zeros turns them into data, as in [Layout.offer], and the gate detects them again.
 //
-// gate is a raw node, because blockdev-reopen can replace what is below a raw node. For the trap,
-// see activity.go.
+// gate is a raw node, because blockdev-reopen can replace what is below a raw node. The trap holds
+// a write until the activity log names its region (activity.go). The snapshot keeps overwritten
+// data for a backup (snapshot.go).
 
 func nodeBounce(i int) string { return fmt.Sprintf("colod-bounce%d", i) }
 func nodeNull(i int) string   { return fmt.Sprintf("colod-null%d", i) } // the target of the bounce's mirror

@@ -12,6 +12,9 @@ import (
 // then on a bitmap on that host records what is written to the image. When the images are compared
 // for the way back, they may differ only in those writes. Anything else is damage: the image here
 // is not overwritten with it.
+//
+// A session is one period of protection with one secondary. It "gives" the VM to the other host
+// when it ends with such a move. givenSuffix follows the session's name in the name of that bitmap.
 
 const givenSuffix = "-given"
 

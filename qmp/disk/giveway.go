@@ -9,9 +9,10 @@ import (
 	"colod/qmp"
 )
 
-// A copy and a comparison give way to the VM in two ways. They keep few requests under way, because
-// a request of the VM queues behind them. And while the VM waits for its disks, they rest half of
-// the time, so they still end in a bounded time.
+// This file keeps a copy or a comparison of the disks from slowing the VM's own disk requests. Both
+// give way to the VM in two ways. They keep few requests under way, because a request of the VM
+// queues behind them. And while the VM waits for its disks, they rest half of the time, so they
+// still end in a bounded time.
 const (
 	copyChunk    = 512 << 10 // bytes of one request of a copy of changes
 	copyUnderWay = 2 << 20   // bytes of a copy, for each disk: 17 ms at 1 Gbit/s

@@ -6,6 +6,11 @@ import (
 	"path/filepath"
 )
 
+// This file builds QEMU's arguments for a VM's disks: the devices, and the block nodes below them.
+// Each replicated disk is on a quorum, a node that sends each write to all its children. A
+// secondary also has two overlays above its image: active for its own writes, and hidden for what
+// the primary has overwritten since the last checkpoint.
+
 // obj is one JSON object for QEMU's block layer.
 type obj map[string]any
 

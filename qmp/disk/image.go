@@ -18,6 +18,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file checks a VM's images before QEMU is launched. It enlarges an image that is too small,
+// and makes a secondary's missing images. Disk.place (saved.go) is an image's path with its links
+// resolved.
+
 // info is the part of the output of qemu-img info that is used here.
 type info struct {
 	Virtual int64  `json:"virtual-size"`

@@ -12,6 +12,10 @@ import (
 	"colod/qmp"
 )
 
+// This file describes a VM's disks on one host, and names the block nodes that QEMU has for them.
+// The ledger is this host's file on the state of its images (ledger.go). A quorum is a block node
+// that sends each write to all its children, which are the images of both hosts.
+
 // Kind says how a disk reaches the other host.
 type Kind string
 
@@ -79,7 +83,7 @@ type Layout struct {
 
 	overlaid atomic.Uint32 // a bit for each disk whose overlays were in use at the last look
 
-	isRecommitSlow atomic.Bool // a recommit has run out of time since the takeover
+	isRecommitSlow atomic.Bool // [Layout.Recommit] has run out of time since the takeover
 
 	server atomic.Pointer[string] // socket of the NBD server of a primary's QEMU; set by FlushPrimary
 

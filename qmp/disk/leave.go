@@ -7,6 +7,11 @@ import (
 	"slices"
 )
 
+// This file ends the replication of a primary's disks, so that the VM writes only to this host's
+// images. The quorum is the block node that sends each write to both hosts (replica.go), and the
+// gate is a group of nodes above it (gate.go). The stream carries the writes to the other host
+// (stream.go).
+
 // Leave removes everything that concerns the other host from a primary's block graph: copies and
 // comparisons under way, the quorum's second child, the gate, the NBD block nodes, and the block
 // nodes that the other host wrote to while this QEMU was the secondary. The stream must have been

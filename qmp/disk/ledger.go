@@ -16,6 +16,12 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file keeps the ledger, which decides whether the VM may start from this host's images. A
+// session is one copy of the VM to a secondary, with the protection that follows. Former images are
+// this host's earlier images, which stay under another name until a copy has replaced them
+// (aside.go). To commit overlays is to write their content into the images after a takeover
+// (takeover.go).
+
 // Ledger is what this host knows of the state of its images. It is one small file in the layout's
 // directory; where there is none the images are taken as they are.
 type Ledger struct {

@@ -12,8 +12,9 @@ import (
 	"colod/internal/util/bounded"
 )
 
-// A primary's QEMU has one NBD server. A backup, a comparison and a verification share it: the
-// first of them starts the server, and the last one stops it.
+// This file lets colod reach the block nodes of a primary's QEMU. To lend a node is to export it by
+// NBD for a while. A primary's QEMU has one NBD server. A backup, a comparison and a verification
+// share it: the first of them starts the server, and the last one stops it.
 
 // export is an entry of query-block-exports.
 type export struct {

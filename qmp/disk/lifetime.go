@@ -11,6 +11,10 @@ import (
 	"colod/internal/util/realpath"
 )
 
+// This file makes a VM's images, and deletes them with the VM. Disk.place (saved.go) is the image
+// file itself, if the disk's path is a link. A former image is an earlier image of this host that
+// was kept while another host's image was copied in its place. Disk.aside (aside.go) is its path.
+
 // MakeImage makes the empty image of disk i, unless there is one.
 func (l *Layout) MakeImage(ctx context.Context, i int) error {
 	if _, err := os.Lstat(l.Disks[i].Path); !errors.Is(err, fs.ErrNotExist) {
@@ -19,9 +23,11 @@ func (l *Layout) MakeImage(ctx context.Context, i int) error {
 	return l.make(ctx, &l.Disks[i])
 }
 
-// DeleteImages deletes the replicated images with their snapshots and former images, and returns
-// what it has deleted. Block devices and the files of keep stay, also among the snapshots. It
-// deletes nothing while a QEMU has one of the images open.
+// DeleteImages deletes the replicated images with their snapshots and former images (PATH.former,
+// not PATH.undamaged), and returns what it has deleted. It also clears l.Dir, which holds the
+// overlays and this host's records on the images, but does not list those files in the result.
+// Block devices and the files of keep stay, also among the snapshots. It deletes nothing while a
+// QEMU has one of the images open.
 func (l *Layout) DeleteImages(keep []string) (deleted []string, err error) {
 	kept := findKept(keep)
 	var paths []string

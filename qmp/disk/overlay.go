@@ -14,6 +14,11 @@ import (
 	"colod/qmp"
 )
 
+// This file makes, measures and removes a secondary's overlays, and runs qemu-img for the package.
+// Each disk has two overlays. The active one holds the secondary's own writes, and the hidden one
+// what the primary has overwritten since the last checkpoint. After a takeover, QEMU commits them:
+// it writes their content into the image.
+
 // MakeOverlays makes the directory and the empty overlays of a new secondary, in place of older
 // overlays.
 func (l *Layout) MakeOverlays(ctx context.Context) error {

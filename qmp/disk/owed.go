@@ -9,6 +9,10 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file tracks which disk requests of the primary's QEMU the other host has not answered yet.
+// The stream (stream.go) shows it the bytes of each NBD connection. A cookie is the number by which
+// NBD matches a reply to its request.
+
 // owed are the requests of one NBD connection that the server has not answered.
 type owed struct {
 	mu       sync.Mutex

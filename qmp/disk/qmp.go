@@ -10,6 +10,9 @@ import (
 	"colod/qmp"
 )
 
+// This file has the package's helpers for QEMU's monitor. They list and delete block nodes, which
+// are the layers of a disk, and list and end QEMU's background jobs, such as a copy.
+
 // QMP is the monitor of one QEMU; *qmp.Monitor is one.
 type QMP interface {
 	Run(ctx context.Context, command string, args, result any) error

@@ -10,6 +10,9 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file serves a snapshot of a running VM's disks (snapshot.go) to a reader, such as the
+// qemu-img of a backup. It buffers QEMU's answers, so that a slow reader cannot block QEMU.
+
 // maxBacklog bounds the bytes that one reader of a snapshot has asked for and not taken. qemu-img
 // asks for 16 MiB at a time.
 const maxBacklog = 64 << 20

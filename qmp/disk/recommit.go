@@ -13,9 +13,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// QEMU commits the overlays of a takeover once. If that fails, as on a full disk, the VM keeps
-// running with all three layers, but QEMU begins no COLO any more (replication_done in
-// block/replication.c).
+// This file repeats a failed commit. After a takeover, QEMU commits the secondary's two overlays:
+// it writes their content into the image. QEMU tries that only once. If that fails, as on a full
+// disk, the VM keeps running with all three layers, but QEMU begins no COLO any more
+// (replication_done in block/replication.c).
 
 // ErrCommitFailed says that the overlays are in use, and nothing commits them.
 var ErrCommitFailed = errors.New("the writes from before the takeover could not be moved into the images, because their disk was full or has failed")

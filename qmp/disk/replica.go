@@ -6,6 +6,9 @@ import (
 	"syscall"
 )
 
+// This file adds the other host's image to a disk's quorum, the block node that sends each write to
+// all its children, and removes it again.
+//
 // A write must fail if the image here has not taken it, because the VM reads from that image. But a
 // disk's quorum is content with either child, and its threshold cannot be changed while the VM
 // runs. So the other host's image gets each write and flush, and never votes for their success:

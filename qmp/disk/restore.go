@@ -12,8 +12,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
-// A restore is a rollback whose content comes from a backup. The content is received into raw files
-// next to the snapshots. Their names end in .part, so [Layout.Sweep] removes them after a crash.
+// A restore is a rollback whose content comes from a backup. A rollback (rollback.go) makes new
+// images while the VM runs, and exchanges them for the VM's images when the VM has ended. The
+// content is received into raw files next to the snapshots. Their names end in .part, so
+// [Layout.Sweep] removes them after a crash.
 
 // Variables are the UEFI variables that the VM gets with the disks of a rollback.
 type Variables struct {

@@ -18,7 +18,7 @@ import (
 // ended. At last the images change places with the copies, and become a snapshot themselves. From
 // the beginning of that last step on, the rollback can only be completed, whatever happens: it
 // consists of renames, which are made again until all are done. Nothing may use the images before
-// that.
+// that. The snapshots are those of saved.go.
 
 // Rollback describes a rollback that is not finished.
 type Rollback struct {

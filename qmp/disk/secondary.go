@@ -9,6 +9,10 @@ import (
 	"colod/internal/util/bounded"
 )
 
+// This file has the disk procedures of a secondary's QEMU. That QEMU exports its images by NBD, so
+// that the primary can write to them. After a takeover it commits its overlays: it writes their
+// content into the images. takeover.go has the order of a takeover's steps.
+
 // Export offers the images of a secondary, launched with a secondary's block graph, on the unix
 // socket sock, which must not exist. It has to be done before COLO starts.
 func (l *Layout) Export(ctx context.Context, q QMP, sock string) error {

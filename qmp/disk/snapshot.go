@@ -15,8 +15,8 @@ import (
 // (QEMU's copy-before-write filter).
 //
 // The VM never waits for a reader, and never pays for one: where its old data cannot be kept, the
-// snapshot breaks, not the write. The filter is above the quorum, so that protection can end and
-// begin below it.
+// snapshot breaks, not the write. The filter is above the quorum, the block node that sends each
+// write to both hosts, so that protection can end and begin below it.
 
 // ErrNoSnapshotRoom: what the VM overwrites could not be kept any longer.
 var ErrNoSnapshotRoom = errors.New("no room for what the VM overwrites meanwhile")

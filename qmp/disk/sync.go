@@ -10,6 +10,11 @@ import (
 	"colod/qmp/disk/activitylog"
 )
 
+// This file brings the other host's images up to date while the VM runs, and then replicates each
+// write to them. A session is one such copy, with the protection that follows. A mirror is QEMU's
+// job that copies a disk and passes new writes on. At the end the quorum replaces it, a block node
+// that sends each write to both images (replica.go).
+
 // Progress of a synchronisation.
 type Progress struct {
 	Disk        int   // index of the disk

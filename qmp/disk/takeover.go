@@ -13,6 +13,11 @@ import (
 	"colod/qmp"
 )
 
+// This file keeps the disks consistent if the host fails during a takeover. The ledger is this
+// host's file on the state of its images (ledger.go). Each disk has two overlays: active for the
+// secondary's own writes, and hidden for what the primary has overwritten since the last
+// checkpoint.
+//
 // A secondary's overlays are never flushed, so after a power cut only its images count. They hold
 // all that the primary has flushed. At a takeover QEMU commits the overlays into the images while
 // the VM runs, and the images alone are then a mixture. So a takeover has this order:

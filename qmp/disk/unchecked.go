@@ -8,6 +8,10 @@ import (
 	"colod/internal/util/atomicfile"
 )
 
+// This file has helpers for images whose content is in doubt. It notes in the ledger, this host's
+// file on the state of its images (ledger.go), that no copy or operator has confirmed them yet. It
+// also finds locked and damaged images, and clones and names the former images that aside.go keeps.
+
 // NoteUnchecked notes that the VM starts from images that may have changed while no QEMU had them
 // open. The note lasts until another host has a complete copy, or [Layout.NoteChecked].
 func (l *Layout) NoteUnchecked() error { return l.update(true, func(g *Ledger) { g.Unchecked = true }) }

@@ -6,6 +6,9 @@ import (
 	"syscall"
 )
 
+// This file reads the replies of an NBD server as they pass through a [Stream], to see which disk
+// requests are answered and which have failed.
+
 // replies follows what an NBD server sends (NBD protocol, docs/proto.md of the NetworkBlockDevice
 // project, and QEMU's nbd/server.c) far enough to see which requests it refuses. The secondary's
 // host watches that: an image that lacks a write must not be promoted, and the primary, which

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// QEMU waits for all disk requests to end in each checkpoint, and in each change of its block
-// graph. Since 8.2 it also accepts NBD clients during such a drain, but does not tell them to rest
+// This file connects to QEMU's NBD server without making QEMU hang. In each checkpoint, and in each
+// change of its block graph, QEMU drains its disks: it waits for all disk requests to end. Since
+// 8.2 it also accepts NBD clients during such a drain, but does not tell them to rest
 // (nbd_drained_begin in nbd/server.c; seen with 10.0 and 11.1). It then waits for as long as that
 // client is connected, and the VM and the monitor hang.
 //

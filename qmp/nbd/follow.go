@@ -2,6 +2,10 @@ package nbd
 
 import "encoding/binary"
 
+// This file parses the requests of an NBD client as they pass through colod, such as the primary's
+// disk writes on their way to the other host. A cookie is the number by which NBD matches a reply
+// to its request.
+
 // Request is the header of a request that a client has sent.
 type Request struct {
 	Range

@@ -9,6 +9,10 @@ import (
 	"net"
 )
 
+// This file passes the NBD handshake of another program, such as qemu-img, on to QEMU's server. A
+// guarded server is a QEMU that may hang when a client connects at the wrong moment. [Connect] then
+// closes the connection and makes it again (connect.go).
+
 const (
 	optExportName = 1
 

@@ -9,6 +9,9 @@ import (
 	"sync"
 )
 
+// This file is a minimal NBD server. QEMU writes to it before it first changes a block of a disk,
+// and so colod learns of that change in time for its activity log (qmp/disk/activity.go).
+
 const (
 	optAbort       = 2
 	repUnsupported = repFailed | 1

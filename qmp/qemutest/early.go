@@ -11,6 +11,10 @@ import (
 	"colod/internal/test/must"
 )
 
+// This file lets a test produce an early write: a disk write that colod has confirmed to QEMU, and
+// that the other host has not answered yet (qmp/disk/early.go). The stream under test is a
+// disk.Stream, and the numbers here are those of the NBD protocol.
+
 // SlowLink plays both QEMUs of a primary's disk stream. The other host answers a write only when
 // the test says so.
 type SlowLink struct {

@@ -11,10 +11,15 @@ import (
 	"colod/qmp/relay/differ"
 )
 
-// The answer to a round of digests (rounds.go) travels on the back channel, between QEMU's own
-// messages. It has the form of a return path message, with a type that QEMU does not have. The
-// primary's relay takes it out again. An empty answer confirms a mark. Only a relay that asks for
-// interim answers gets their type.
+// This file carries the answers of the secondary's relay to the primary's relay. In a round
+// (rounds.go), the primary's relay sends digests of pages, and the answer says which pages the
+// secondary has. An interim answer covers a part of a round. A mark (backlog.go) asks only for a
+// confirmation.
+//
+// An answer travels on the back channel, the stream from the secondary's QEMU to the primary's,
+// between QEMU's own messages. It has the form of a return path message, with a type that QEMU does
+// not have. The primary's relay takes it out again. An empty answer confirms a mark. Only a relay
+// that asks for interim answers gets their type.
 const (
 	answerType  = 0xc01d
 	interimType = 0xc01e

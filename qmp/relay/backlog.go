@@ -6,6 +6,7 @@ import (
 	"colod/qmp/relay/differ"
 )
 
+// This file limits how far the first copy of a VM's memory gets ahead of the secondary's QEMU.
 // Memory that compresses well takes next to no room in socket buffers, but the secondary's QEMU
 // still has to write each page twice. The paused VM would wait for all of that at the end of the
 // first copy. So the primary's relay puts marks into the copy, and the secondary's relay confirms

@@ -3,7 +3,10 @@ package relay
 import "time"
 
 // This file decides, by the measured time of earlier checkpoints, whether the next checkpoint's
-// pages are sent as differences or whole.
+// pages are sent as differences or whole. Differences are the bytes in which a page has changed
+// since it was last sent (package differ). A transfer is the sending of one checkpoint's state, and
+// the wire is the network between the hosts. A round of digests finds pages that the secondary
+// already has (rounds.go).
 
 // manner is how the state of one checkpoint is sent.
 type manner uint8

@@ -9,8 +9,9 @@ import (
 	"colod/qmp/relay/internal/zeros"
 )
 
-// This file writes the forward stream to the secondary's QEMU, through the translation for QEMU 11
-// and the filter of zeros.
+// This file writes the forward stream, which is the primary's state, to the secondary's QEMU.
+// Package dialect translates an older QEMU's stream for QEMU 11. Package zeros removes from the
+// first copy of the memory those pages that are zero in both copies.
 
 const pageSize = 4096
 

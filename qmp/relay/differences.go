@@ -14,6 +14,12 @@ import (
 	"colod/qmp/relay/differ"
 )
 
+// This file has both ends of a coded stream, in which the VM's state crosses the network as blocks
+// of package differ. The primary's relay encodes the forward stream, which is what its QEMU writes,
+// and the secondary's relay restores the same bytes. choice.go picks the manner of each checkpoint:
+// differences or whole pages. In a round (rounds.go), digests replace pages that the secondary has.
+// In an early checkpoint (early.go), the primary's relay replies to QEMU's request itself.
+
 // encode moves the forward stream to the other host's relay as differences to what was sent before
 // (see package differ), or as it is while that makes checkpoints shorter.
 func (r *Relay) encode(to, from net.Conn) error {

@@ -2,8 +2,9 @@ package relay
 
 import "time"
 
-// The first copy of a VM is sent in stretches: a short stretch as differences, which are compressed
-// too, a short one as it is, and a long one in the way that was faster.
+// This file chooses how the relay sends the first copy, which brings all of a VM's memory to a new
+// secondary. The copy is sent in stretches: a short stretch as differences (package differ), which
+// are compressed too, a short one as it is, and a long one in the way that was faster.
 const (
 	shortStretch = 64 << 20
 	longStretch  = 16 * shortStretch

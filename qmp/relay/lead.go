@@ -10,8 +10,11 @@ import (
 	"colod/qmp/relay/runahead"
 )
 
-// This file is the relay's part in running ahead: it answers the primary's QEMU in place of the
-// secondary. See package runahead.
+// This file lets the primary run ahead: it resumes before the secondary has the checkpoint. The
+// relay gives QEMU the answers "received" and "loaded" in place of the secondary, and later removes
+// the true answers from the back channel, the stream from the secondary. A runahead.Lead tracks how
+// far the secondary really is. In a level checkpoint, the answer "loaded" waits for the secondary,
+// so that both copies resume together.
 
 // ownAnswers are what the primary's QEMU needs to resume. It reads them when it has written its
 // state.

@@ -9,7 +9,9 @@ import (
 	"colod/internal/sys/procstat"
 )
 
-// This file shrinks the relay's store of remembered pages while the host is short of memory.
+// This file shrinks the relay's store of remembered pages while the host is short of memory. The
+// store holds pages of the VM as they were last sent, so that only their changes need to be sent
+// again (package differ).
 
 const (
 	pressureEvery = time.Second

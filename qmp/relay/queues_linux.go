@@ -8,6 +8,9 @@ import (
 	"colod/internal/sys/netconn"
 )
 
+// This file keeps the kernel's queues of the relay's TCP connection short. The VM is paused at the
+// end of the first copy of its memory, and stays paused until those queues are empty.
+
 // mostUnsent is how much may wait in a TCP socket for its turn on the network: 4 ms at 1 Gbit/s.
 // Linux would let that grow to 4 MiB.
 const mostUnsent = 512 << 10

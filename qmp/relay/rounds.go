@@ -10,6 +10,11 @@ import (
 	"colod/qmp/relay/differ"
 )
 
+// This file decides when a checkpoint uses rounds, and connects them to QEMU and the network. In a
+// round, the primary's relay holds pages back and offers their digests. The secondary's relay
+// answers which of these pages it has found in its own VM's memory, and those pages are not sent.
+// Package differ has the protocol. The wire is the network between the hosts.
+
 const (
 	// A round costs a round trip, and the network is idle while it begins. So the first bytes of a
 	// checkpoint are sent directly: none after a round that found much, and more after each that

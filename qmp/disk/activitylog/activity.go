@@ -27,6 +27,10 @@ import (
 	"colod/qmp/nbd"
 )
 
+// After the loss of a primary, the log shows where the images of the two hosts may differ. A log
+// belongs to one session, which is one period of protection with one secondary. Package disk calls
+// Mark before a write passes, and Rotate and DropRetired around a flush of both images.
+
 // RegionSize is what one bit stands for, in bytes.
 const RegionSize = 1 << 20
 

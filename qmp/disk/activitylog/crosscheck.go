@@ -2,7 +2,8 @@ package activitylog
 
 // This file describes the comparison that proves by their content that images may be overwritten.
 // The host that has the images sets the terms, and the source of the copy carries the comparison
-// out.
+// out. The source is the host whose images are to replace them. A session is one period of
+// protection with one secondary.
 
 // Excuse says where an image may differ from its source.
 type Excuse string

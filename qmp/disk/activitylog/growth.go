@@ -6,7 +6,9 @@ import (
 )
 
 // A region that is not in the log costs a write a sync, and a region that is in the log costs the
-// next resync a read. This file decides what is logged beyond a write.
+// next resync a read. This file decides what is logged beyond a write. A region is 1 MiB of a disk.
+// A resync makes two hosts' images equal again after a failure, and compares the logged regions for
+// that.
 
 const (
 	// MostData is how much data the log names before it has to forget, in bytes. A resync reads

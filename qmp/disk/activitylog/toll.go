@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// This file decides when the activity log is too slow to keep. A write of the VM waits until the
+// log is synced, and the toll is the sum of those waits. A wait counts only beyond healthySync, and
+// the log is given up when the toll exceeds mostToll.
+
 const (
 	healthySync = 50 * time.Millisecond
 	mostToll    = 5 * time.Second

@@ -2,8 +2,11 @@ package diskflow
 
 import "time"
 
-// Backlog is what the other host's disk owes a VM at one moment, and what it has done in the
-// session. Requests are named by their numbers, and 0 is none.
+// This file describes the disk requests that the other host has not answered, and says how long a
+// healthy disk may take for them. colod uses both to decide that a secondary is too slow.
+
+// Backlog is what the other host's disk owes a VM at one moment, and what it has done since the
+// replication began. Requests are named by their numbers, and 0 is none.
 type Backlog struct {
 	Oldest      uint64 // the oldest unanswered request
 	OldestWrite uint64 // the oldest unanswered write of a size that a VM can send at once

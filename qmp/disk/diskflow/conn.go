@@ -7,6 +7,10 @@ import (
 	"colod/qmp/nbd"
 )
 
+// This file wraps the connections that carry the primary's disk writes, so that a [Meter]
+// (meter.go) can count each request, and delay it while too much data waits for the disk. A
+// write-out is a sync of this host's images that the Meter starts.
+
 // watchedConn is one NBD connection between the hosts. It leads to one image.
 type watchedConn struct {
 	net.Conn

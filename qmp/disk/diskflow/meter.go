@@ -53,9 +53,9 @@ type Options struct {
 	Due func()
 }
 
-// Meter counts the disk writes of a session on one host. It counts nothing before Start, so that it
-// does not slow the first copy. Its zero value is ready, and its methods may be called
-// concurrently.
+// Meter counts a VM's disk writes on one host, for one period of protection. It counts nothing
+// before Start, so that it does not slow the first copy. Its zero value is ready, and its methods
+// may be called concurrently.
 type Meter struct {
 	mu      sync.Mutex
 	opts    *Options // nil before Start and after Stop

@@ -11,6 +11,10 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
+// This file has the format of a coded stream, with its Encoder and Decoder. Both keep the same
+// store (store.go), which holds pages of the VM as they were last sent. An offer is the digest of a
+// page that the secondary may already have, and a Finder looks for such pages (offer.go, find.go).
+
 // Magic begins a coded stream. QEMU's own stream begins with another byte. Magic is followed by the
 // number of pages of the store, 32 bits.
 var Magic = []byte("\xc0colodD2")
@@ -24,7 +28,8 @@ const HeaderLen = 12
 //
 // In a block of bytes as they are, the length has its highest bit set, the other two numbers are 0,
 // and the body is the bytes. The stores do not change, so that neither side has to look at them.
-// With the second highest bit set, the body is compressed (S2). The third highest bit is unused.
+// With the second highest bit set, the body is compressed (S2). The third highest bit is unused,
+// and the fourth marks a block of offers.
 const (
 	BlockHead = 12
 	// MaxRaw is the most that a block stands for, and maxBody the most that its body needs.

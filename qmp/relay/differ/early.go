@@ -2,6 +2,11 @@ package differ
 
 import "encoding/binary"
 
+// This file has the block that announces an early checkpoint. In such a checkpoint, the primary's
+// relay replies to QEMU's request itself, which saves a round trip (qmp/relay/early.go). A block is
+// the unit of the coded stream (code.go). This one borrows the head of a block of offers
+// (offer.go), with the flag early.
+
 // AppendEarly appends a block which says that the next block is the request of checkpoint n, and
 // that the sender has replied to it itself. It has the form of a block of offers, with n as its
 // body.

@@ -8,6 +8,10 @@ import (
 	"unsafe"
 )
 
+// This file is the secondary's side of a round. The primary sends offers, each of which has a
+// page's number, its digest, and a fingerprint, a cheap checksum of 64 of its bytes (offer.go). The
+// Finder looks for those pages in the secondary's own memory, so that they need not be sent.
+
 // Gatherer reads the secondary's main memory.
 type Gatherer interface {
 	// Size is the length of the memory in bytes.

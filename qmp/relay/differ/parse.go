@@ -2,6 +2,9 @@ package differ
 
 import "encoding/binary"
 
+// This file finds the VM's pages in QEMU's migration stream, so that the Encoder can compare each
+// page with its earlier content. A block here is one of QEMU's named areas of memory.
+
 // QEMU's migration stream (migration/savevm.c and migration/ram.c there): a section of memory is a
 // byte for its kind, a number of 32 bits, and records. A record begins with 64 bits, in network
 // order: an offset in a block of memory, and flags in the lower 12.

@@ -2,6 +2,10 @@ package differ
 
 import "encoding/binary"
 
+// This file runs the primary's side of a round. The Offerer (offer.go) holds pages back and sends
+// their digests, the offers. The secondary's Finder (find.go) answers which of these pages it has,
+// and only the other pages are sent.
+
 // A round that holds everything back until its answer leaves the network and the secondary's QEMU
 // idle. So the primary asks for interim answers while it reads on, and sends each part of the
 // stream when the answer for it has come. An interim answer has the pages that the Finder has

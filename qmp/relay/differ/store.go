@@ -6,6 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file keeps pages of the VM as they were last sent, so that the next checkpoint needs to send
+// only what has changed in them.
+
 // hugePage is what a store's memory is aligned to: with large pages it is ready in a tenth of the
 // time.
 const hugePage = 2 << 20

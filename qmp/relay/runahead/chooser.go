@@ -1,5 +1,8 @@
 package runahead
 
+// This file chooses between two kinds of checkpoints. When the primary runs ahead, it resumes
+// before the secondary has loaded the state (runahead.go). The other kind is the level checkpoint.
+
 // A VM's clock stops while it is paused. So after running ahead, the secondary's clock is behind
 // for the whole epoch, and each file time differs. In a level checkpoint both copies resume
 // together, so their clocks stay level, but the pause is longer.

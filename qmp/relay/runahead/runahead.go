@@ -38,8 +38,8 @@ const (
 // ErrOrder is returned for an answer of the secondary that is not the next one.
 var ErrOrder = errors.New("the secondary answers a checkpoint out of order")
 
-// Lead tracks how far one session's primary is ahead of its secondary. A nil Lead never runs ahead.
-// Its methods may be called concurrently, and the functions that it is given must not block.
+// Lead tracks how far a primary is ahead of its present secondary. A nil Lead never runs ahead. Its
+// methods may be called concurrently, and the functions that it is given must not block.
 type Lead struct {
 	// Buffer is the size of QEMU's send buffer, in bytes. The kernel allocates only what is queued.
 	Buffer int
@@ -69,9 +69,9 @@ func (l *Lead) Allow(isAllowed bool) {
 	l.isAllowed, l.level = isAllowed, nil
 }
 
-// Level follows Allow. The primary then resumes together with the secondary, and only its output
-// leaves early. received gets a time at which the secondary had the state, and the primary was
-// still paused.
+// Level is called after Allow, and makes the next checkpoint a level one. The primary then resumes
+// together with the secondary, and only its output leaves early. received gets a time at which the
+// secondary had the state, and the primary was still paused.
 func (l *Lead) Level(received func(at time.Time)) {
 	if l == nil {
 		return
@@ -81,8 +81,8 @@ func (l *Lead) Level(received func(at time.Time)) {
 	l.level = received
 }
 
-// AwaitLevel follows Begin. It reports whether the checkpoint is a level one, and then calls resume
-// at its load.
+// AwaitLevel is called after Begin. It reports whether the checkpoint is a level one, and then
+// calls resume at its load.
 func (l *Lead) AwaitLevel(resume func()) bool {
 	l.mu.Lock()
 	received := l.level

@@ -2,6 +2,9 @@ package zeros
 
 import "encoding/binary"
 
+// This file counts the pages of zeros in QEMU's migration stream, and changes nothing in it.
+// zeros.go has the constants of that stream's format.
+
 // Counter counts the pages of zeros in checkpoints. Both QEMUs handle 4 KiB for each such page, so
 // the length of the stream does not show what they cost. It stops at the first part of a checkpoint
 // that is no memory. Its zero value counts nothing until Begin.
