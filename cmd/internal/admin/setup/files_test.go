@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -243,6 +244,23 @@ func TestTimeoutForABond(t *testing.T) {
 	for _, files := range [][]File{HostFiles(LocalHost{Timeout: 2 * time.Second}, &Grant{}), HostFiles(LocalHost{}, &Grant{Timeout: 2 * time.Second})} {
 		if text := string(files[len(files)-1].Data); !strings.Contains(text, "\nheartbeat: {timeout: 2s}") {
 			t.Error(text)
+		}
+	}
+}
+
+// TestUndoOnABond: a configuration in effect always has a heartbeat timeout, but setup writes one
+// only for a bond. Neither file counts as edited.
+func TestUndoOnABond(t *testing.T) {
+	for _, written := range []time.Duration{0, 2 * time.Second} {
+		root := t.TempDir()
+		for _, f := range HostFiles(LocalHost{Name: "a", Timeout: written}, &Grant{}) {
+			path := filepath.Join(root, f.Path)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, f.Data, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if kept, err := UndoHost(root, LocalHost{Name: "a", Timeout: 2 * time.Second}, nil); kept != "" || err != nil {
+			t.Errorf("with the timeout %s: %q is kept, %v", written, kept, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -15,9 +16,9 @@ const (
 	EtcdData     = "/var/lib/etcd/colod"
 )
 
-// UndoHost removes what [HostFiles] of n has written below root. Another configuration is kept
-// under the name that it returns, with the certificates and keys: who wrote it may have made them
-// too, and have no others.
+// UndoHost removes what [HostFiles] of n has written below root, with or without n.Timeout.
+// Another configuration is kept under the name that it returns, with the certificates and keys: who
+// wrote it may have made them too, and have no others.
 func UndoHost(root string, n LocalHost, endpoints []string) (kept string, err error) {
 	files := HostFiles(n, &Grant{Endpoints: endpoints})
 	last := files[len(files)-1]
@@ -26,7 +27,9 @@ func UndoHost(root string, n LocalHost, endpoints []string) (kept string, err er
 	if err != nil {
 		return "", err
 	}
-	if string(text) != string(last.Data) {
+	n.Timeout = 0
+	withoutBond := HostFiles(n, &Grant{Endpoints: endpoints})[len(files)-1]
+	if !bytes.Equal(text, last.Data) && !bytes.Equal(text, withoutBond.Data) {
 		kept = path + ".undone"
 		return kept, os.Rename(path, kept)
 	}

@@ -50,7 +50,8 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	kept, err := setup.UndoHost("/", setup.LocalHost{Name: cfg.Node, Address: address, Bridge: cfg.Spare.Bridge}, cfg.Arbiter.Etcd.Endpoints)
+	local := setup.LocalHost{Name: cfg.Node, Address: address, Bridge: cfg.Spare.Bridge, Timeout: cfg.Heartbeat.Timeout.D()}
+	kept, err := setup.UndoHost("/", local, cfg.Arbiter.Etcd.Endpoints)
 	if err != nil {
 		return err
 	}
