@@ -100,7 +100,10 @@ func (f *Firmware) check() error {
 		return nil
 	}
 	for _, path := range []string{f.Code, f.Variables} {
-		if _, err := os.Stat(path); err != nil || !filepath.IsAbs(path) {
+		if !filepath.IsAbs(path) {
+			return fmt.Errorf("UEFI firmware: %q is not an absolute path", path)
+		}
+		if _, err := os.Stat(path); err != nil {
 			return fmt.Errorf("UEFI firmware: %s cannot be read: %w", path, err)
 		}
 	}

@@ -2,6 +2,7 @@ package qmp
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -34,7 +35,7 @@ func (v *QEMU) keepMonitor() error {
 		}
 		if p, err := netconn.FindPeerPID(c); err != nil || p != pid {
 			c.Close()
-			return nil, fmt.Errorf("%w: the monitor belongs to process %d: %w", ErrNoQEMU, p, err)
+			return nil, fmt.Errorf("%w: %w", ErrNoQEMU, cmp.Or(err, fmt.Errorf("the monitor belongs to process %d", p)))
 		}
 		return c, nil
 	}
