@@ -4061,7 +4061,7 @@ components:
         last_outage: {type: array, items: {$ref: "#/components/schemas/Entry"}, description: "The newest entry in which a fault interrupted a VM, preceded by such entries of other VMs from the minute before."}
     Timing:
       type: object
-      description: "Timing says when the two sides spoke, each by its own host's clock."
+      description: "Timing says when the two copies sent their output, each by its own host's clock."
       required: [held_us]
       properties:
         primary: {type: string, format: date-time}
