@@ -125,9 +125,9 @@ func (s *subject) measureAnswers(t *rig.TB, add addFunc, path string, n int) {
 
 // countRoundTrips returns by how many trips an answer's time grows with the wire's round trip. The
 // near and the far one take turns, so that a change of the machine's speed affects both.
-func countRoundTrips(vms int, timeAnswer func(trip time.Duration) (ms float64)) float64 {
+func countRoundTrips(pairs int, timeAnswer func(trip time.Duration) (ms float64)) float64 {
 	var counts []float64
-	for range vms {
+	for range pairs {
 		near := timeAnswer(nearTrip)
 		counts = append(counts, (timeAnswer(farTrip)-near)/milliseconds(farTrip-nearTrip))
 	}

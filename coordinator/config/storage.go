@@ -25,7 +25,7 @@ type storage struct {
 // options"). colod replicates none of it.
 func written(machine string, args []string) []storage {
 	var found []storage
-	hosts := map[string]storage{} // block nodes, by the name that a device uses
+	nodes := map[string]storage{} // block nodes, by the name that a device uses
 	// use is a block node that a device or the machine attaches to the VM.
 	type use struct {
 		name  string
@@ -56,14 +56,14 @@ func written(machine string, args []string) []storage {
 			if o["if"] != "none" {
 				found = append(found, s)
 			}
-			hosts[o["id"]], hosts[o["node-name"]] = s, s
+			nodes[o["id"]], nodes[o["node-name"]] = s, s
 		case opt == "-blockdev":
 			o := options(value, "driver")
 			s.file, s.format, s.below, s.readOnly = o["filename"], o["driver"], o["file"], isOn(o["read-only"])
 			if s.file == "" {
 				s.file = o["file.filename"]
 			}
-			hosts[o["node-name"]] = s
+			nodes[o["node-name"]] = s
 		case opt == "-device":
 			o := options(value, "driver")
 			kind := o["driver"]
@@ -86,17 +86,17 @@ func written(machine string, args []string) []storage {
 			used = append(used, use{v, true})
 		}
 	}
-	delete(hosts, "")
+	delete(nodes, "")
 	for _, u := range used {
-		if s, ok := hosts[u.name]; ok { // other names are colod's own disks
+		if s, ok := nodes[u.name]; ok { // other names are colod's own disks
 			s.flash = s.flash || u.flash
 			found = append(found, s)
 		}
 	}
 	for i := range found {
 		s := &found[i]
-		for range len(hosts) { // follow the chain of block nodes down to the file
-			if b, ok := hosts[s.below]; ok && s.file == "" {
+		for range len(nodes) { // follow the chain of block nodes down to the file
+			if b, ok := nodes[s.below]; ok && s.file == "" {
 				s.file, s.below = b.file, b.below
 			}
 		}

@@ -43,10 +43,10 @@ func NewUsageLog() *UsageLog { return &UsageLog{by: map[string][]usageSample{}} 
 
 // Sample looks at the daemons of all hosts once.
 func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
-	vm := l.Hosts()
-	if len(vm) > 2 {
+	pair := l.Hosts()
+	if len(pair) > 2 {
 		if st, err := l.Status(ctx); err == nil {
-			vm = []string{st.Speaker, st.Standby}
+			pair = []string{st.Speaker, st.Standby}
 		}
 	}
 	for _, host := range l.Hosts() {
@@ -54,7 +54,7 @@ func (u *UsageLog) Sample(ctx context.Context, l *Lab) {
 		if err != nil {
 			continue
 		}
-		s := usageSample{pid: pid, spare: !slices.Contains(vm, host)}
+		s := usageSample{pid: pid, spare: !slices.Contains(pair, host)}
 		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		s.fds = len(fds)
 		tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))

@@ -42,7 +42,7 @@ func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
 		return nil, err
 	}
 	o := new(imageServer)
-	var hosts, exports, files []string
+	var nodes, exports, files []string
 	for i, d := range l.Disks {
 		if d.Kind != disk.Replicated {
 			continue
@@ -66,11 +66,11 @@ func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
 		if st.Mode()&fs.ModeDevice != 0 {
 			file["driver"] = "host_device"
 		}
-		host, err := json.Marshal(map[string]any{"driver": d.Format, "node-name": name, "read-only": true, "force-share": true, "file": file})
+		node, err := json.Marshal(map[string]any{"driver": d.Format, "node-name": name, "read-only": true, "force-share": true, "file": file})
 		if err != nil {
 			return nil, err
 		}
-		hosts, files = append(hosts, "--blockdev", string(host)), append(files, chain...)
+		nodes, files = append(nodes, "--blockdev", string(node)), append(files, chain...)
 		exports = append(exports, "--export", fmt.Sprintf("type=nbd,id=%s,node-name=%[1]s,name=%[1]s", name))
 		o.disks = append(o.disks, api.BackupDisk{Disk: i, Size: size, Export: name})
 		o.stamp += fmt.Sprintf(" %d:%d:%d", i, st.Size(), st.ModTime().UnixNano())
@@ -82,7 +82,7 @@ func serveImages(ctx context.Context, l *disk.Layout) (*imageServer, error) {
 	o.sock = filepath.Join(dir, "sock")
 	server := []string{"--nbd-server", "addr.type=unix,addr.path=" + strings.ReplaceAll(o.sock, ",", ",,")}
 	spec := sandbox.Spec{Read: files, Sockets: []string{dir}}
-	if err := o.runServer(ctx, spec, append(append(hosts, server...), exports...)); err != nil {
+	if err := o.runServer(ctx, spec, append(append(nodes, server...), exports...)); err != nil {
 		return nil, fmt.Errorf("read the images: %w", err)
 	}
 	return o, nil

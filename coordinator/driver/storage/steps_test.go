@@ -42,14 +42,14 @@ func (qemu fakeQEMU) Monitor() *qmp.Monitor { return qemu.monitor }
 
 // launch gives the host a QEMU with these block nodes. seen is called before each command is
 // answered.
-func (n *trailHost) launch(t *testing.T, hosts string, seen func(qmptest.Command)) *platform.Running {
+func (n *trailHost) launch(t *testing.T, nodes string, seen func(qmptest.Command)) *platform.Running {
 	q, err := qmp.Dial(t.Context(), qmptest.Serve(t, qmptest.Greeting, func(c *qmptest.Conn, cmd qmptest.Command) {
 		seen(cmd)
 		switch cmd.Name {
 		case "query-block-exports":
 			c.Return(cmd, `[{"id": "another"}]`) // so the NBD server counts as running
 		case "query-named-block-nodes":
-			c.Return(cmd, hosts)
+			c.Return(cmd, nodes)
 		case "human-monitor-command":
 			c.Return(cmd, `""`)
 		case "query-block":

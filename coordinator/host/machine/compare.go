@@ -244,12 +244,12 @@ func compareDisks(p *config.Pair, got []foreignDisk, variables string) []api.Mis
 	}
 	isConfigured := map[string]bool{}
 	for i, d := range p.Disks {
-		host := disk.Name(i)
-		isConfigured[host] = true
-		h, there := byNode[host]
+		node := disk.Name(i)
+		isConfigured[node] = true
+		h, there := byNode[node]
 		switch {
 		case !there:
-			all = append(all, misfit(fmt.Sprintf("disk %d (%s) of the configuration is not there: no device is on the block node %s", i, d.Path, host), read,
+			all = append(all, misfit(fmt.Sprintf("disk %d (%s) of the configuration is not there: no device is on the block node %s", i, d.Path, node), read,
 				"start the VM with the -blockdev and -device arguments that colod adopt --arguments prints"))
 		// A replicated disk may be smaller than configured, because colod enlarges it.
 		case h.Size > int64(d.Size), h.Size < int64(d.Size) && d.Kind != string(disk.Replicated):

@@ -38,8 +38,8 @@ type proofQEMU struct {
 func (v *proofQEMU) Run(ctx context.Context, command string, args, result any) error {
 	var qom struct{ Property, Value string }
 	if text, err := json.Marshal(args); err == nil && json.Unmarshal(text, &qom) == nil && qom.Property == "drive" {
-		if host, ok := result.(*string); ok {
-			*host = v.drive
+		if node, ok := result.(*string); ok {
+			*node = v.drive
 		} else {
 			v.drive = qom.Value
 		}

@@ -115,8 +115,8 @@ func emptyDisks(l *disk.Layout) (args []string) {
 		if both[0] != "-device" {
 			continue
 		}
-		if host := findValue(both[1], "drive"); host != "" {
-			args = append(args, "-blockdev", "null-co,node-name="+host)
+		if node := findValue(both[1], "drive"); node != "" {
+			args = append(args, "-blockdev", "null-co,node-name="+node)
 		}
 		args = append(args, both...)
 	}

@@ -220,7 +220,7 @@ func qcow2Node(path string) map[string]any {
 	return map[string]any{"driver": "qcow2", "file": map[string]any{"driver": "file", "filename": path}}
 }
 
-func nodeName(host map[string]any) string {
-	text, _ := json.Marshal(host) // maps of strings always can be
+func nodeName(node map[string]any) string {
+	text, _ := json.Marshal(node) // maps of strings always can be
 	return "json:" + string(text)
 }

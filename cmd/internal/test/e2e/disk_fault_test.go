@@ -126,8 +126,8 @@ func (b *badDisk) tell(command string, args any) {
 // fail makes every request of the disk end with EIO, or none any more.
 func (b *badDisk) fail(yes bool) {
 	b.t.Helper()
-	host := map[bool]string{false: "good", true: "bad"}[yes]
-	b.tell("blockdev-reopen", map[string]any{"options": []any{map[string]any{"driver": "raw", "node-name": "top", "file": host, "discard": "unmap"}}})
+	node := map[bool]string{false: "good", true: "bad"}[yes]
+	b.tell("blockdev-reopen", map[string]any{"options": []any{map[string]any{"driver": "raw", "node-name": "top", "file": node, "discard": "unmap"}}})
 }
 
 // stall lets no request of the disk end, nor fail, until the returned function is called.

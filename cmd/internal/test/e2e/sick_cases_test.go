@@ -35,14 +35,14 @@ func (c sickCase) findFault() string {
 	return map[string]string{"slow": lab.SlowDisk, "hung": lab.HangDisk, "full": lab.FillDisk, "failing": lab.FailDisk, copying: lab.SlowDisk}[c.sickness]
 }
 
-func (c sickCase) listVMs() (vms []string) {
+func (c sickCase) listPairs() (pairs []string) {
 	values := strings.Split(c.String(), ",")
 	for i, a := range values {
 		for _, b := range values[i+1:] {
-			vms = append(vms, a+" "+b)
+			pairs = append(pairs, a+" "+b)
 		}
 	}
-	return vms
+	return pairs
 }
 
 func listSickCases() (all []sickCase) {
@@ -68,14 +68,14 @@ func coverPairs(seed uint64) (chosen []sickCase) {
 	all, covered := listSickCases(), map[string]bool{}
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	listNew := func(c sickCase) []string {
-		return slices.DeleteFunc(c.listVMs(), func(p string) bool { return covered[p] })
+		return slices.DeleteFunc(c.listPairs(), func(p string) bool { return covered[p] })
 	}
 	for {
 		best := slices.MaxFunc(all, func(a, b sickCase) int { return len(listNew(a)) - len(listNew(b)) })
 		if len(listNew(best)) == 0 {
 			return chosen
 		}
-		for _, p := range best.listVMs() {
+		for _, p := range best.listPairs() {
 			covered[p] = true
 		}
 		chosen = append(chosen, best)

@@ -73,18 +73,18 @@ func TestNotes(t *testing.T) {
 }
 
 // combine returns the damages, or with n = 2 all pairs of them.
-func combine(damages []string, n int) (vms []string) {
+func combine(damages []string, n int) (pairs []string) {
 	if n == 1 {
 		return damages
 	}
 	for i, first := range damages {
 		for _, second := range damages[i+1:] {
 			if !strings.HasPrefix(second, first[:strings.LastIndex(first, " ")+1]) { // of the same note
-				vms = append(vms, first+"; damage "+second)
+				pairs = append(pairs, first+"; damage "+second)
 			}
 		}
 	}
-	return vms
+	return pairs
 }
 
 // findNotes plays each situation, and returns the files that the machines then have, or had last
