@@ -53,7 +53,8 @@ func (n namesakes) pollProtected() {
 	if m.role != Primary || m.state != Protected && m.state != Checkpointing || m.cfg.Identity.Report() == nil {
 		return
 	}
-	// A plan, the end of colod and a swap use the record for their own purposes.
+	// A planned operation (planned.go), the end of colod and a write of the record that is under way
+	// use the record for their own purposes.
 	if m.planner.step == planNone && !m.quit && m.owner.SwapOp == 0 {
 		m.readRecord()
 	}

@@ -35,6 +35,8 @@ import (
 	"colod/deploy/lab"
 )
 
+// main runs the benchmarks. A benchmark can also start this program as a helper process, which the
+// first argument names (Benchmark.Parts). The flag -part means a part of the report instead.
 func main() {
 	if len(os.Args) > 1 {
 		for _, b := range benchmarks {
@@ -265,7 +267,7 @@ func measure(ctx context.Context, b rig.Benchmark, o rig.Options, dir string, re
 	for _, r := range results {
 		failures = append(failures, r.Failures()...)
 	}
-	if o.Quick { // its few samples can be below a floor by chance
+	if o.Quick { // its few samples can beat a floor, the best possible result, by chance
 		failures = slices.DeleteFunc(failures, rig.IsBelowFloor)
 	}
 	if len(failures) > 0 {

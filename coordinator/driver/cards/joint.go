@@ -220,6 +220,7 @@ func (j *joint) finishCheckpoint() {
 	j.events(0, covered)
 }
 
+// Stopped tells the secondary's host when the primary was paused for checkpoint n.
 func (j *joint) Stopped(n uint64, at time.Time) {
 	for _, w := range j.cards {
 		w.Stopped(n, at)
@@ -252,6 +253,7 @@ func (j *joint) SetCheckpointCost(c time.Duration) {
 	}
 }
 
+// SetBuffered chooses whether the output of all cards waits for a checkpoint without a comparison.
 func (j *joint) SetBuffered(on bool) {
 	for _, w := range j.cards {
 		w.SetBuffered(on)
@@ -264,6 +266,7 @@ func (j *joint) Announce() {
 	}
 }
 
+// Waits returns how many frames with data the cards have released, and the sum of their waits.
 func (j *joint) Waits() (frames uint64, sum time.Duration) {
 	for _, w := range j.cards {
 		n, d := w.Waits()

@@ -25,6 +25,9 @@ import (
 // chain of layers: a qcow2 image and the earlier backups on which it is based (chain.go). An
 // image's manifest has its checksum and the VM's description (manifest.go). An image without a
 // manifest is known only by its file name, or by the mark in its header (mark.go).
+//
+// A series is a directory with one subdirectory per backup, and a place is any directory in which
+// backups are looked for (find.go). An Owner tells VMs of the same name apart (owner.go).
 
 // Backup is a backup that is to be checked or restored.
 type Backup struct {
