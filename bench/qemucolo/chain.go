@@ -53,8 +53,11 @@ type Options struct {
 // Chain is a VM's two QEMUs on the lab's hosts a and b.
 type Chain struct {
 	Primary, Secondary *qmp.QEMU
-	lab                *lab.Lab
-	dir                string
+	// ProtectedAt is when the comparison began. Start returns later, because QEMU can hold the first
+	// response for seconds.
+	ProtectedAt time.Time
+	lab         *lab.Lab
+	dir         string
 }
 
 // tap is the VM's tap on either host.
@@ -238,6 +241,7 @@ func (c *Chain) protect(ctx context.Context, o Options) error {
 	if err := m.Run(ctx, "migrate-set-parameters", map[string]int{"x-checkpoint-delay": checkpointDelay}, nil); err != nil {
 		return err
 	}
+	c.ProtectedAt = time.Now()
 	return c.lab.AwaitVM(ctx)
 }
 

@@ -95,7 +95,7 @@ func (s *subject) startChain(ctx context.Context, t *rig.TB, opt lab.Options, us
 	})
 	s.chain, err = qemucolo.Start(ctx, s.lab, o)
 	t.Must(err)
-	s.firstCopyTook = time.Since(began)
+	s.firstCopyTook = s.chain.ProtectedAt.Sub(began)
 	s.firstCopyWait = rig.LongestWait(p.Stop(t))
 }
 
