@@ -30,8 +30,8 @@ type idleVM struct {
 // beingReloaded is the reason of an idle VM for which no attempt to make a driver has failed yet.
 const beingReloaded = "its configuration is being reloaded"
 
-// retryVMs is the time between two attempts to make the driver of an idle VM.
-const retryVMs = 5 * time.Second
+// idleRetry is the time between two attempts to make the driver of an idle VM.
+const idleRetry = 5 * time.Second
 
 // openConfigured makes the drivers of the configured VMs. A VM whose driver cannot be made becomes
 // idle, and does not affect the other VMs.
@@ -123,7 +123,7 @@ func (r *Roster) explainIdle(name string) string {
 // retryIdleVMs keeps trying to give each idle VM a driver, because somebody may supply what the
 // VM lacks. It runs until the daemon ends.
 func (r *Roster) retryIdleVMs() {
-	for bounded.Sleep(r.ctx, coarse.Shorten(retryVMs)) == nil {
+	for bounded.Sleep(r.ctx, coarse.Shorten(idleRetry)) == nil {
 		r.changing.Lock()
 		r.mu.RLock()
 		left := slices.Clone(r.idle)
