@@ -15,6 +15,7 @@ import (
 // it out by that, and makes a new secondary.
 func TestMuteSecondary(t *testing.T) {
 	sharing(t)
+	shared.down() // earlier tests may have booted the VM on both hosts
 	l := protected(t)
 	giveUpIfFailed(t, l)
 	// A host that has just booted a VM gives its copy a minute. The other host has booted none.
