@@ -14,7 +14,7 @@ import (
 	"colod/internal/test/transcript"
 )
 
-// maxWords bounds each page for users, counted as wc does. A page that outgrows its limit should
+// maxWords bounds each written page, counted as wc does. A page that outgrows its limit should
 // leave things to --help, to the generated reference or to the comment of a package.
 var maxWords = map[string]int{
 	"../README.md":       1400,
@@ -29,6 +29,20 @@ var maxWords = map[string]int{
 	"operations.md":      2400,
 	"sizing.md":          1800,
 	"troubleshooting.md": 2900,
+
+	"../CONTRIBUTING.md":  550,
+	"decisions/README.md": 3050,
+	"dev/arbitration.md":  3150,
+	"dev/architecture.md": 3000,
+	"dev/benchmarks.md":   1600,
+	"dev/disks.md":        850,
+	"dev/formats.md":      1350,
+	"dev/identity.md":     1000,
+	"dev/kvm.md":          400,
+	"dev/model/README.md": 500,
+	"dev/resync.md":       800,
+	"dev/site.md":         650,
+	"dev/testing.md":      1650,
 }
 
 // readFiles returns the texts of the files that match the patterns, by path.
@@ -50,7 +64,7 @@ func readFiles(t *testing.T, patterns ...string) map[string]string {
 }
 
 func TestPagesAreShort(t *testing.T) {
-	texts := readFiles(t, "../README.md", "*.md")
+	texts := readFiles(t, "../README.md", "*.md", "../CONTRIBUTING.md", "decisions/*.md", "dev/*.md", "dev/model/*.md")
 	for page, text := range texts {
 		limit, hasLimit := maxWords[page]
 		if words := len(strings.Fields(text)); !hasLimit {
