@@ -34,11 +34,10 @@ import (
 	"colod/coordinator/pair"
 	"colod/coordinator/server"
 	"colod/coordinator/site/hostapi"
-	"colod/internal/test/generated"
 	"colod/internal/test/must"
 )
 
-var update = flag.Bool("update", false, "write what is made from the code in docs/reference/openapi.yaml and api.md")
+var update = flag.Bool("update", false, "write what is made from the code in docs/reference/openapi.yaml")
 
 const (
 	openAPIFile = "../docs/reference/openapi.yaml"
@@ -334,27 +333,6 @@ func TestOpenAPISchemas(t *testing.T) {
 		t.Fatalf("the schemas in %s are not those of the code; make them anew with: go test ./coordinator -run TestOpenAPI -update", openAPIFile)
 	}
 	must.OK(t, os.WriteFile(openAPIFile, []byte(head+schemasFollow+made), 0o644))
-}
-
-// TestOpenAPIPage: the reference lists the routes of the description, without the files of the web
-// page.
-func TestOpenAPIPage(t *testing.T) {
-	_, doc := openAPI(t)
-	paths := doc["paths"].(map[string]any)
-	var b strings.Builder
-	b.WriteString("| route | purpose |\n|---|---|\n")
-	for _, route := range slices.Sorted(maps.Keys(paths)) {
-		if !strings.HasPrefix(route, "/v1/") && route != "/metrics" {
-			continue
-		}
-		methods := paths[route].(map[string]any)
-		for _, method := range slices.Sorted(maps.Keys(methods)) {
-			if operation, ok := methods[method].(map[string]any); ok { // parameters are a list
-				fmt.Fprintf(&b, "| `%s %s` | %s |\n", strings.ToUpper(method), route, operation["summary"])
-			}
-		}
-	}
-	generated.CheckPart(t, "../docs/reference/api.md", "routes", b.String(), *update)
 }
 
 // TestOpenAPIRoutes: every route is described, and what is described exists.

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -20,8 +21,7 @@ colod reads the file when it starts, and on ` + "`colod reload`" + `. [Settings]
 ` + "`man colod.yaml`" + ` shows the keys on a host.
 <!-- generated: go test ./coordinator/config -update -->
 
-Each host has its own file. The files of a VM's hosts must describe the same virtual hardware: machine type, CPU model, MAC address, kernel, arguments and disks.
-They may differ in memory and processors, because the VM gets the values of the host that starts it.
+Each host has its own file, and the files of a VM's hosts must describe the same virtual hardware.
 
 ` + "`colod config check`" + ` reports every mistake with its place and the correction:
 
@@ -39,9 +39,14 @@ colod.yaml: correct (host a, 1 VM)
 Durations are written like 250ms, 10s or 7d, and sizes like 256M or 1.5G. All sizes are binary, so 1G and 1GB are 1024 MiB. colod refuses a value that could mean two things, such as 4096 without a unit.
 
 `)
-	for _, s := range Sections() {
+	all := Sections()
+	for n, s := range all {
 		if s.Name != "" {
 			fmt.Fprintf(&b, "## `%s`\n\n%s\n\n", s.Name, s.Doc)
+		}
+		if same := slices.IndexFunc(all[:n], s.hasKeysOf); same >= 0 {
+			fmt.Fprintf(&b, "The keys are those of `%s`.\n\n", all[same].Name)
+			continue
 		}
 		for i, k := range s.Keys {
 			if i == 0 {
@@ -76,6 +81,11 @@ type Section struct {
 	Name string
 	Doc  string
 	Keys []Key // none if the previous section has the same keys
+}
+
+// hasKeysOf reports whether s has keys, and the other section has the same ones.
+func (s Section) hasKeysOf(other Section) bool {
+	return len(s.Keys) > 0 && reflect.DeepEqual(s.Keys, other.Keys)
 }
 
 // Key describes a key that holds a value, and not further keys.

@@ -76,12 +76,12 @@ func TestAddRemote(t *testing.T) {
 
 // TestPage: the reference has the table of the code, and no name is in it twice.
 func TestPage(t *testing.T) {
-	table := "| name | effect | fix |\n|---|---|---|\n"
+	table := "| name | effect |\n|---|---|\n"
 	for i, k := range kinds {
 		if slices.ContainsFunc(kinds[:i], func(o *Kind) bool { return o.Name == k.Name }) {
 			t.Errorf("two kinds are called %s", k.Name)
 		}
-		table += fmt.Sprintf("| `%s` | %s | %s |\n", k.Name, k.Effect, k.Fix)
+		table += fmt.Sprintf("| `%s` | %s |\n", k.Name, k.Effect)
 	}
 	generated.CheckPart(t, "../../docs/reference/fallbacks.md", "fallbacks", table, *update)
 }

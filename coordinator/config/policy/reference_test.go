@@ -25,16 +25,16 @@ func formatEffects() string {
 		r := row{FindEffect(key), !Allows(Setting, key)}
 		keys[r] = append(keys[r], "`"+strings.Replace(key, "disks.", "disks[N].", 1)+"`")
 	}
-	table := "| keys | in force | protection is kept | why not at once |\n|---|---|---|---|\n"
+	table := "| keys | in force | why not at once |\n|---|---|---|\n"
 	for _, class := range []struct {
-		when  When
-		cells string
-	}{{AtOnce, "at once | yes"}, {NextCopy, "with the next copy | yes"}, {NextStart, "at the VM's next start | yes"}, {NewSecondary, "with a new secondary | **no**"}} {
+		when When
+		text string
+	}{{AtOnce, "at once"}, {NextCopy, "with the next copy"}, {NextStart, "at the VM's next start"}, {NewSecondary, "with a new secondary"}} {
 		var lines []string
 		for r, names := range keys {
 			if r.When == class.when {
 				place := map[bool]string{true: "only in the file: "}[r.onlyFile]
-				lines = append(lines, fmt.Sprintf("| %s%s | %s | %s |\n", place, strings.Join(names, ", "), class.cells, r.Why))
+				lines = append(lines, fmt.Sprintf("| %s%s | %s | %s |\n", place, strings.Join(names, ", "), class.text, r.Why))
 			}
 		}
 		slices.Sort(lines)

@@ -77,16 +77,13 @@ func TestPage(t *testing.T) {
 		"{{ $labels.path }}", "N", "{{ $labels.member }}", "ADDRESS", "{{ $labels.token }}", "NAME", "{{ $labels.rule }}", "NAME",
 		"{{ $value }}", "N", "{{ $value | humanize }}", "N", "{{ $value | humanizeDuration }}", "TIME")
 	var b strings.Builder
-	b.WriteString("| alert | severity | summary | what to do |\n|---|---|---|---|\n")
+	b.WriteString("| alert | severity | summary |\n|---|---|---|\n")
 	for _, c := range table {
-		severity, advice := c.Severity, c.Description
+		severity := c.Severity
 		if c.For > 0 {
 			severity += ", after " + formatWait(c.For)
 		}
-		if advice == "{{ $labels.problem }}" {
-			advice = c.Advice
-		}
-		row := placeholders.Replace(fmt.Sprintf("| `%s` | %s | %s | %s |\n", c.Name, severity, c.Summary, advice))
+		row := placeholders.Replace(fmt.Sprintf("| `%s` | %s | %s |\n", c.Name, severity, c.Summary))
 		if strings.Contains(row, "{{") {
 			t.Errorf("a template has no placeholder: %s", row)
 		}
