@@ -184,7 +184,7 @@ func writeAlerts(host string, now time.Time, due []Alert) Message {
 			fmt.Fprintf(&b, "Reason: %s\n", a.Reason)
 		}
 		if !a.Resolved {
-			fmt.Fprintf(&b, "What to do: %s\nHelp: %s, %s under \"Alerts\"\n", a.Advice, page, a.Name)
+			fmt.Fprintf(&b, "What to do: %s\nHelp: %s\n", a.Advice, page)
 		}
 		b.WriteString("\n")
 	}
