@@ -15,7 +15,7 @@ import (
 var update = flag.Bool("update", false, "publish the last run of make bench in README.md")
 
 const (
-	lastRunDir   = "../../headline"
+	lastRunDir   = "../headline"
 	publishedDir = "../figures"
 	readmePage   = "../../README.md"
 	figuresBegin = "<!-- figures: go test ./bench/passes -update -->\n"
@@ -24,11 +24,11 @@ const (
 )
 
 // readmeRows are in the order of README.
-var readmeRows = []string{"equal", "differing", "upload", "direct", "synced"}
+var readmeRows = []string{"equal", "differing", "upload", "direct", "synced", "protected"}
 
 func formatReadme(t *testing.T, r *Run) string {
 	var b strings.Builder
-	b.WriteString("![The figures of the table below, and three more, as bars](bench/figures/" + plotFile + ")\n\n")
+	b.WriteString("![The figures of the table below, and two more, as bars](bench/figures/" + plotFile + ")\n\n")
 	b.WriteString("| | colod | QEMU's COLO |\n|---|--:|--:|\n")
 	for _, name := range readmeRows {
 		row := r.Rows[slices.IndexFunc(r.Rows, func(row Row) bool { return row.Name == name })]
