@@ -86,6 +86,14 @@ type terms struct {
 	only                  []string // kinds to choose from; nil = all
 }
 
+// check refuses terms that leave no step to choose.
+func (t terms) check() error {
+	if len(choices(t)) == 0 {
+		return fmt.Errorf("torture lab: no kind of step is left of %s", strings.Join(t.only, ", "))
+	}
+	return nil
+}
+
 // choices are all kinds of steps for a lab. Their order and weights belong to
 // the meaning of a seed.
 func choices(t terms) []choice {

@@ -159,8 +159,8 @@ func (t *torture) run(ctx context.Context) error {
 	l, r := t.lab, t.report
 	t.terms = terms{hosts: len(l.Hosts()), paths: len(l.paths()), members: len(l.Members()), only: t.opt.Only}
 	r.Hosts, r.Paths, r.Members, r.Accel = t.terms.hosts, t.terms.paths, t.terms.members, l.state.Accel
-	if len(choices(t.terms)) == 0 {
-		return fmt.Errorf("torture lab: no kind of step is left of %s", strings.Join(t.opt.Only, ", "))
+	if err := t.terms.check(); err != nil {
+		return err
 	}
 	w, err := l.Observe()
 	if err != nil {

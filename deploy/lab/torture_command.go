@@ -65,6 +65,9 @@ said different bytes, nothing leaked and the VM is protected at the end.`,
 				if opt.Lab.Witness == "etcd" {
 					t.members = opt.Lab.Members
 				}
+				if err := t.check(); err != nil {
+					return err
+				}
 				for n := max(opt.From, 1); n < max(opt.From, 1)+show; n++ {
 					s := step(opt.Seed, n, t)
 					fmt.Fprintf(cmd.OutOrStdout(), "%4d  %s, %d transfers\n", n, s, len(s.Load))
