@@ -69,6 +69,7 @@ func (d *Describer) Watermark(w Watermark) {
 	}
 	if isTCP(fl) {
 		fl.noteTimestamp(w.TSVal)
+		fl.relTS = w.TSVal
 		if w.Known && (!fl.relOK || w.Seq.After(fl.rel)) {
 			fl.rel, fl.relOK = w.Seq, true
 		}

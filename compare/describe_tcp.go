@@ -19,7 +19,6 @@ func (d *Describer) handleTCP(fl *dflow, f *Frame) {
 		d.describeSYN(fl, f)
 		return
 	}
-	d.fastClock = d.fastClock || fl.showsFastClock(f)
 	fl.noteHeader(f)
 	if fl.born && !fl.mapped {
 		if fl.waiting.len() >= maxUnmapped {
@@ -51,7 +50,18 @@ func (fl *dflow) noteHeader(f *Frame) {
 	if end := p.SegEnd(); end.After(fl.nxt) || !fl.nxtOK {
 		fl.nxt, fl.nxtOK = end, true
 	}
-	if p.HasTS {
+	fl.noteClock(f)
+}
+
+// noteClock records the timestamps of a segment of the secondary, if it has any.
+func (fl *dflow) noteClock(f *Frame) {
+	if p := &f.P; p.HasTS {
+		if fl.tsKTime = f.KTime; f.KTime == 0 {
+			fl.tsKTime = f.link.arrived
+		}
+		if !fl.hasTS {
+			fl.firstTS = clockSample{p.TSVal, fl.tsKTime}
+		}
 		fl.hasTS, fl.ts, fl.ecr, fl.tsAt = true, p.TSVal, p.TSEcr, f.link.arrived
 	}
 }
@@ -65,10 +75,11 @@ func (d *Describer) describeSYN(fl *dflow, f *Frame) {
 		d.retireNumber(fl)
 		*fl = dflow{key: fl.key, touched: true, kept: fl.kept, waiting: fl.waiting, dkept: fl.dkept}
 		fl.born, fl.iss = true, p.Seq
-		fl.hasTS, fl.synTS = p.HasTS, p.TSVal
+		fl.synTS = p.TSVal
 		if p.Flags&frame.ACK != 0 {
 			fl.hasAck, fl.synAck = true, p.Ack
 		}
+		fl.noteClock(f)
 		if a, ok := d.early[fl.key]; ok && fl.matchesAnnouncement(&a) {
 			delete(d.early, fl.key)
 			d.applyAnnouncement(fl, &a)

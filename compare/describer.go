@@ -41,8 +41,9 @@ type Describer struct {
 	early map[frame.FlowKey]Announce
 	// faulted records which reasons were reported in this epoch.
 	faulted [reasonEnd]bool
-	// fastClock is set once the secondary's timestamps were seen to tick at least every fastTick.
-	fastClock bool
+	// clocks holds a timestamp of each connection from an earlier epoch, in the primary's space; see
+	// tcpclock.go. It has at most 3*cfg.MaxFlows entries.
+	clocks map[frame.FlowKey]clockSample
 	// stats holds the counters. The method Stats fills in the gauges.
 	stats DescStats
 }
@@ -96,6 +97,8 @@ type dflow struct {
 	ecr uint32
 	// tsAt is when the segment with ts arrived.
 	tsAt int64
+	// tsKTime is when the kernel received that segment.
+	tsKTime int64
 	// win is the secondary's newest window, unscaled as in the header.
 	win uint16
 	// resets tracks whether the client has reset the connection.
@@ -148,6 +151,10 @@ type dflow struct {
 	synTS uint32
 	// lastTS is the highest timestamp that the client has echoed or the primary host has released.
 	lastTS frame.Num
+	// relTS is the timestamp of the newest watermark, or 0.
+	relTS uint32
+	// firstTS is the secondary's first timestamp in this epoch, by its own clock.
+	firstTS clockSample
 	// rel is the highest watermark: all bytes before it are known to be released, except for holes.
 	rel frame.Num
 	// finEnd is the sequence number after the secondary's FIN.
@@ -168,7 +175,7 @@ type dflow struct {
 func NewDescriber(cfg Config) *Describer {
 	cfg = cfg.withDefaults()
 	return &Describer{cfg: cfg, dig: newDigester(cfg.Key), flows: make(map[frame.FlowKey]*dflow), recent: newRecent[dflow](), idOff: 1, nextID: 1,
-		early: make(map[frame.FlowKey]Announce)}
+		early: make(map[frame.FlowKey]Announce), clocks: make(map[frame.FlowKey]clockSample)}
 }
 
 // Out returns the results since they were last Reset.
@@ -381,6 +388,7 @@ func (d *Describer) Reset(int64) {
 	for f := d.kept.pop(); f != nil; f = d.kept.pop() {
 		d.freeFrame(f)
 	}
+	d.rememberClocks()
 	clear(d.flows)
 	clear(d.ring)
 	d.ring, d.hand, d.crowded = d.ring[:0], 0, false

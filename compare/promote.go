@@ -55,28 +55,11 @@ func (d *Describer) Promote(now int64) (unreleased []*Frame, adjusted []Adjusted
 		}
 	}
 	clear(d.flows)
+	clear(d.clocks)
 	clear(d.ring)
 	clear(d.recent.at)
 	d.ring = d.ring[:0]
 	return unreleased, adjusted
-}
-
-// The former primary's last timestamp may be beyond the newest timestamp that is known here. Its
-// clock is ahead by as long as the secondary has needed to load the checkpoint. Its last watermark
-// is up to 64 ticks old, or is lost with its host. The slack covers that, in ticks of the VM's TCP
-// clock. RFC 7323 allows ticks of 1 ms, as in Linux, up to 1 s, so only a fast clock gets a large
-// slack.
-const (
-	slowSlack = 2
-	fastSlack = 100
-	fastTick  = int64(15e6) // in ns
-)
-
-// showsFastClock reports whether the secondary's clock has ticked at least every fastTick between
-// the flow's previous segment and f. A tick or two can fall between any two segments.
-func (fl *dflow) showsFastClock(f *Frame) bool {
-	ticks := int64(frame.Num(f.P.TSVal).Diff(frame.Num(fl.ts)))
-	return fl.hasTS && f.P.HasTS && ticks > 2 && f.link.arrived-fl.tsAt <= ticks*fastTick
 }
 
 // busyTime is how long (ns) after the secondary's last segment a connection counts as busy at a
@@ -88,24 +71,6 @@ const busyTime = int64(5e9)
 func (fl *dflow) mayLagPrimary(now int64) bool {
 	isOpen := (!fl.born || fl.mapped) && !fl.isClosed()
 	return isOpen && fl.hasTS && (fl.kept.len() > 0 || now-fl.tsAt < busyTime)
-}
-
-// boundTimestamp returns the newest timestamp that the former primary may have sent. Anyone can
-// send an echo, so fl.lastTS counts only if the primary's clock can have reached it. That clock
-// ticks at most once per millisecond (RFC 7323 section 5.4).
-func (d *Describer) boundTimestamp(now int64, fl *dflow) uint32 {
-	const maxLead = int64(1e9) // the most (ns) that the primary's clock leads the secondary's
-	if !fl.hasTS {
-		return 0
-	}
-	newest := frame.Num(fl.ts + fl.tsOff)
-	if lead := int64(fl.lastTS.Diff(newest)); fl.tsSeen && lead > 0 && lead*1e6 <= now-fl.tsAt+maxLead {
-		newest = fl.lastTS
-	}
-	if d.fastClock {
-		return uint32(newest) + fastSlack
-	}
-	return uint32(newest) + slowSlack
 }
 
 // synthesizeAck returns a new frame with the secondary's newest acknowledgement, in its own space.

@@ -351,8 +351,9 @@ type Adjusted struct {
 	SeqOff uint32        // the offset of sequence numbers
 	TSOff  uint32        // the offset of timestamps
 	HasTS  bool          // the connection uses timestamps
-	// LastTS is the newest timestamp that the former primary may have sent, in its own space. Both
-	// offsets are 0 if only the copies' clocks may differ.
+	// LastTS is the newest timestamp that the former primary may have sent, in its own space. The
+	// connection's clock passes it within two seconds. Both offsets are 0 if only the copies' clocks
+	// may differ.
 	LastTS uint32
 	// Closed is set if the connection is closed or reset, so only late retransmissions remain.
 	Closed bool

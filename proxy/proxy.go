@@ -478,9 +478,7 @@ func (p *Proxy) runHousekeeping() {
 		p.becomeMuted()
 	}
 	empty := p.expireAdjusted()
-	// A timestamp floor may last for minutes, but `colod release`, which needs the kernel to
-	// forward the traffic, cannot wait so long. The usual TCP clocks have passed their floors by
-	// kernelAt.
+	// Timestamp floors need no check, because the TCP clocks have passed them by kernelAt.
 	if p.role == roleUnprotected && p.mode != netfilter.Pass && p.nowMono > p.kernelAt && p.owed == nil && empty {
 		was := p.mode
 		if err := p.returnToKernel(); err != nil {

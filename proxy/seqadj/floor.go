@@ -9,14 +9,9 @@ import "colod/internal/frame"
 // client's space means the timestamps as the client sees them, after the connection's offset is
 // added (Table in seqadj.go).
 
-const (
-	// floorTime is how long (ns) a floor is kept that no segment has needed.
-	floorTime = int64(2e9)
-	// slowestTick is the longest tick (ns) of a TCP clock (RFC 7323 section 5.4). A floor that the
-	// client has seen is kept until such a clock has passed it, because the connection may be that
-	// of any machine behind a router VM.
-	slowestTick = int64(1e9)
-)
+// floorTime is how long (ns) a floor is kept. The connection's clock has passed it by then; see
+// compare/tcpclock.go.
+const floorTime = int64(2e9)
 
 // floor is the lowest timestamp that one connection may send. It concerns only the VM's output.
 type floor struct {
@@ -25,7 +20,7 @@ type floor struct {
 }
 
 // applyFloor returns the timestamp to send in place of ts, which is in the client's space.
-func (t *Table) applyFloor(now int64, key frame.FlowKey, p *frame.Parsed, ts uint32) uint32 {
+func (t *Table) applyFloor(key frame.FlowKey, p *frame.Parsed, ts uint32) uint32 {
 	f, ok := t.floors[key]
 	if !ok {
 		return ts
@@ -35,11 +30,10 @@ func (t *Table) applyFloor(now int64, key frame.FlowKey, p *frame.Parsed, ts uin
 		delete(t.floors, key)
 		return ts
 	}
-	t.floors[key] = floor{f.ts, now + int64(f.ts-ts)*slowestTick}
 	return f.ts
 }
 
-// expireFloors forgets the floors of idle connections. Of many floors it examines a random part.
+// expireFloors forgets the floors whose time is over. Of many floors it examines a random part.
 func (t *Table) expireFloors(now int64) {
 	looked := 0
 	for key, f := range t.floors {

@@ -145,7 +145,7 @@ func (t *Table) Out(now int64, buf []byte, p *frame.Parsed, n int) {
 		e.noteOutput(now, p, n)
 	}
 	if p.HasTS {
-		ed.TSValAdd = t.applyFloor(now, key, p, p.TSVal+ed.TSValAdd) - p.TSVal
+		ed.TSValAdd = t.applyFloor(key, p, p.TSVal+ed.TSValAdd) - p.TSVal
 	}
 	ed.Rewrite(buf, p)
 }

@@ -1156,9 +1156,9 @@ var pages = []page{
 		}},
 	}},
 	{"Release of output", "dev/architecture.md", []file{
-		{"proxy/seqadj/floor.go", []fault{
-			{"floor-ends-too-soon", "TestClockPassesFloor", "a timestamp floor stays until the slowest clock has passed it",
-				"now + int64(f.ts-ts)*slowestTick", "now + floorTime"},
+		{"compare/tcpclock.go", []fault{
+			{"floor-beyond-slow-clock", "proxy/seqadj.TestSlackFollowsOwnClock", "only a connection with a fast clock gets a timestamp floor far ahead",
+				"if d.hasFastClock(fl) {", "if true {"},
 		}},
 		{"compare/advance.go", []fault{
 			{"output-unequal", "TestScenarios", "only equal bytes are released",
