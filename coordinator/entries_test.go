@@ -69,6 +69,21 @@ func TestEntryInOneFile(t *testing.T) {
 	}
 }
 
+// TestGivenEntryHasNewerKeys: the other host gets the keys that are stored apart from the entry.
+// Without vm.boot_cd, the VM would boot from its disk there, and from its CD here.
+func TestGivenEntryHasNewerKeys(t *testing.T) {
+	t.Parallel()
+	need.QEMU(t)
+	p := newSpareSite(t)
+	entry := strings.Replace(p.describeSecondVM("brnew", ""), "grace: 1s", "boot_cd: true", 1) + "    start: {order: 3}\n"
+	_, err := p.give("a", entry, false)
+	must.OK(t, err)
+	p.awaitValue("b", "h", "start.order", "3")
+	if !p.hosts["b"].daemon.roster.Driver("h").Config().VM.BootCD {
+		t.Error("host b's entry lacks vm.boot_cd")
+	}
+}
+
 // TestEntryWithoutSpare: a site whose files were written by hand gets a VM like those that it has.
 func TestEntryWithoutSpare(t *testing.T) {
 	t.Parallel()

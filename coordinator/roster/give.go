@@ -78,7 +78,7 @@ func (r *Roster) giveEntry(ctx context.Context, q *api.SiteChange, by string) (*
 				theirs, bad := config.CheckPair("the entry of host "+host.Node, []byte(host.Entry))
 				if err = cmp.Or(err, bad); err == nil {
 					theirs.CopyNewerKeys(p)
-					theirs.Name, theirs.VM.BootCD = p.Name, false // vm.boot_cd stays on this host
+					theirs.Name = p.Name
 					err = c.Give(host.Node, theirs)
 				}
 			}
