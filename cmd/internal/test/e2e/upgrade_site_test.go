@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -14,7 +15,7 @@ import (
 )
 
 // TestUpgradeOfSite upgrades a site of the base release under load. The base stores a setting, a
-// snapshot, a backup, events and reports, which this version must open.
+// snapshot, a backup, tokens, events and reports, which this version must open.
 func TestUpgradeOfSite(t *testing.T) {
 	needLab(t) // and no other lab beside it
 	old := filepath.Join(t.TempDir(), "old")
@@ -116,15 +117,56 @@ func upgradeSite(t *testing.T, old string, hosts ...string) {
 		awaitAll(t, l)
 	}
 
+	createToken := func(role string) string {
+		t.Helper()
+		var made struct{ Token string }
+		must.OK(t, json.Unmarshal([]byte(run(lab.HostA, "access", "create", role+"-before", "--role", role, "--json")), &made))
+		return made.Token
+	}
+
+	run(lab.HostA, "set", "api.listen=:7443")
+	reader, operator := createToken("read"), createToken("operate")
 	checkOld := store("before", 1)
 	upgrade()
 	checkOld()
+	for i, host := range hosts {
+		must.Come(t, "the API of host "+host, func() bool { return callAPI(t, l, host, "", "status", "") == "401" })
+		change := fmt.Sprintf(`{"pair": "guest", "set": {"start.order": "%d"}}`, 10+i)
+		for _, c := range []struct{ role, token, route, body, want string }{
+			{"read", reader, "status", "", "200"},
+			{"read", reader, "site", change, "403"},
+			{"operate", operator, "status", "", "200"},
+			{"operate", operator, "site", change, "200"},
+		} {
+			if got := callAPI(t, l, host, c.token, c.route, c.body); got != c.want {
+				t.Errorf("host %s answers the base's %s token with %s at /v1/%s, want %s", host, c.role, got, c.route, c.want)
+			}
+		}
+		expect(fmt.Sprint("start.order=", 10+i), host, "show", "guest")
+	}
 	loseHost(lab.HostA)
 	checkNew := store("after", 2)
 	checkOld()
 	checkNew()
 	loseHost(lab.HostB)
 	finished(t, s)
+}
+
+// callAPI calls a host's API over TLS from inside that host, and posts the body if there is one. It
+// returns the HTTP status code, or curl's error.
+func callAPI(t *testing.T, l *lab.Lab, host, token, route, body string) string {
+	args := []string{"curl", "-sSk", "--noproxy", "*", "-m", "60", "-o", "/dev/null", "-w", "%{http_code}", "https://127.0.0.1:7443/v1/" + route}
+	if token != "" {
+		args = append(args, "-H", "Authorization: Bearer "+token)
+	}
+	if body != "" {
+		args = append(args, "-H", "Content-Type: application/json", "-d", body)
+	}
+	out, err := l.Command(t.Context(), host, args...).CombinedOutput()
+	if err != nil {
+		return fmt.Sprintf("%v: %s", err, out)
+	}
+	return string(out)
 }
 
 // describeRoles names the hosts of each VM's primary and secondary.
