@@ -92,6 +92,7 @@ type Controller struct {
 	// changed
 	base  uint64
 	after time.Duration // how long output waited for the secondary after checkpoints, lately
+	cost  time.Duration // of the newest checkpoint
 	// the interval without a bound, from the changed memory and the share of time
 	next time.Duration
 
@@ -144,18 +145,22 @@ func (c *Controller) Checkpoint(now time.Duration, bytes uint64, cost, after tim
 	if c.cfg.MaxPause != 0 {
 		c.price.observe(t, &c.bound, cmp.Or(c.details.Usual, c.next, most))
 		c.Relaxed = c.price.least != 0
-		c.Brakes = t.cost > scale(c.boundRun(most), c.findAheadPart(t, bytes))
+		c.Brakes = c.needsBrake(t, bytes)
 	}
+	c.cost = t.cost
 }
 
-// findAheadPart returns the part of its planned run that the VM may run ahead, after a turn whose
-// checkpoint has carried so many bytes.
-func (c *Controller) findAheadPart(t turn, bytes uint64) float64 {
-	needsDigests := t.changed*cmp.Or(c.unaided, assumedPerByte) > mostAhead*float64(t.ran)
-	if needsDigests && c.details.Equal > bytes/equalPart {
-		return mostAheadEqual
+// needsBrake reports whether the VM would run ahead for too much of its planned run, after a turn
+// whose checkpoint has carried so many bytes.
+func (c *Controller) needsBrake(t turn, bytes uint64) bool {
+	cost, part := t.cost, mostAhead
+	switch isCarried := t.changed*cmp.Or(c.unaided, assumedPerByte) <= mostAhead*float64(t.ran); {
+	case isCarried:
+		cost = min(cost, c.cost) // a busy host causes a single long checkpoint
+	case c.details.Equal > bytes/equalPart:
+		part = mostAheadEqual
 	}
-	return mostAhead
+	return cost > scale(c.boundRun(most), part)
 }
 
 // learnUnaided learns from a turn whose checkpoint has sent so many bytes over the network. Only a

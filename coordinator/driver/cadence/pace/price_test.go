@@ -416,3 +416,16 @@ func TestBrakeOnlyWhereNeeded(t *testing.T) {
 		}
 	}
 }
+
+// TestOneLongCheckpointIsNoReasonToBrake: the next pause of an upload would be several times as long.
+func TestOneLongCheckpointIsNoReasonToBrake(t *testing.T) {
+	c, now := New(defaults), time.Duration(0)
+	c.Checkpoint(now, deviceState, 5*ms, 0)
+	for i, cost := range []time.Duration{40 * ms, 40 * ms, 40 * ms, 100 * ms, 100 * ms} {
+		now += 120*ms + cost
+		c.SetDetails(Details{Equal: 3 << 20, Wire: 3 << 20, Fresh: 6 << 20})
+		if c.Checkpoint(now, deviceState+6<<20, cost, 0); c.Brakes != (i == 4) {
+			t.Errorf("after checkpoint %d: brakes: %t", i, c.Brakes)
+		}
+	}
+}
