@@ -421,7 +421,7 @@ func TestBrakeOnlyWhereNeeded(t *testing.T) {
 func TestOneLongCheckpointIsNoReasonToBrake(t *testing.T) {
 	c, now := New(defaults), time.Duration(0)
 	c.Checkpoint(now, deviceState, 5*ms, 0)
-	for i, cost := range []time.Duration{40 * ms, 40 * ms, 40 * ms, 100 * ms, 100 * ms} {
+	for i, cost := range []time.Duration{40 * ms, 40 * ms, 40 * ms, 60 * ms, 60 * ms} {
 		now += 120*ms + cost
 		c.SetDetails(Details{Equal: 3 << 20, Wire: 3 << 20, Fresh: 6 << 20})
 		if c.Checkpoint(now, deviceState+6<<20, cost, 0); c.Brakes != (i == 4) {
