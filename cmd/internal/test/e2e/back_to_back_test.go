@@ -75,7 +75,7 @@ func TestEitherHost(t *testing.T) {
 	}
 	(&adviceLab{t: t, Lab: l}).runScript(`repeat 10 reseeded get "$guest/random?bytes=200&password=hunter2"`, 0)
 	expect("b", "report summary", true, "Protection costs guest", "GET /random", "!hunter2", "header X-Sha256", "!colod set")
-	expect("a", "report suggest", true, "!X-Sha256")
+	expect("a", "report suggest", true, "# colod has no proposal for a tolerance", `with the cause "HTTP response header X-Sha256"`)
 	expect("b", "migrate guest", true, "now runs on host b")
 	expect("a", "backup guest "+dir+"/g.qcow2 --no-wait", false, "nothing was done")
 	expect("a", "backup guest "+dir+"/g.qcow2", true, "waiting for guest")
