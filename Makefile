@@ -60,13 +60,16 @@ demo: setup-demo ## See a VM survive the loss of its primary (root; ACCEL=kvm)
 	@$(EXPLAIN_ACCEL)
 	./$(BIN) lab demo $(DEMO)
 
+IS_RACE = $(filter-out no 0,$(RACE))
+
 .PHONY: test
 test: export COLOD_SEED := $(SEED)
 test: export RAPID_SEED := $(SEED)
 test: export COLOD_SAMPLE := 1
+test: export COLOD_QUICK := $(if $(IS_RACE),,1)
 test: setup-test ## Run the first tier of the tests: the main job on real QEMU pairs, and the packages (root; ACCEL=kvm, RACE=yes, SEED=2)
 	@$(EXPLAIN_ACCEL)
-	@deploy/test/stages.sh 'make compile/e2e' 'make -j2 e2e-main compile/others' $(if $(filter-out no 0,$(RACE)),'make unit' 'make race','make packages')
+	@deploy/test/stages.sh 'make compile/e2e' 'make -j2 e2e-main compile/others' $(if $(IS_RACE),'make unit' 'make race','make packages')
 
 .PHONY: check
 check: ## Lint and test the packages that you have changed, without VMs (SINCE=REVISION)

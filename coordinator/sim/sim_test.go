@@ -34,6 +34,8 @@ func stories(t *testing.T, name string, seeds uint64, opt Options) Stats {
 	first := uint64(1)
 	if !opt.Deaf && !opt.SetBack && !opt.BadDisks && !opt.Power { // these are judged by their sums
 		first, seeds = need.SampleRange(first, seeds)
+	} else {
+		need.Turn(t)
 	}
 	first, seeds = number(t, "COLOD_SIM_FIRST", first), number(t, name, seeds)
 	var sum Stats

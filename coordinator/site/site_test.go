@@ -236,6 +236,7 @@ func (h *testHost) describe(keys string) string {
 
 func TestStories(t *testing.T) {
 	need.Time(t)
+	need.Turn(t)
 	const (
 		epoch         = `reload vm:|mode: epoch\n    vm:`
 		percent, slow = "checkpoint.max_slowdown_percent", `reload vm:|checkpoint: {max_slowdown_percent: 20}\n    vm:`
@@ -479,6 +480,7 @@ func TestStrangersShareAWitness(t *testing.T) {
 // answers, restarts, and a witness that is away or loses its data.
 func TestNoConfirmedChangeIsLost(t *testing.T) {
 	need.Time(t)
+	need.Turn(t)
 	for seed := range uint64(12) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newSite(t)
 		hosts := []*testHost{s.a, s.b}

@@ -32,6 +32,7 @@ func TestPromtoolMetrics(t *testing.T) {
 }
 
 func TestPromtoolRules(t *testing.T) {
+	need.Turn(t)
 	rules, err := filepath.Glob(deploy + "/prometheus/*.rules.yml")
 	if err != nil || len(rules) == 0 {
 		t.Fatalf("no rules: %v", err)

@@ -17,6 +17,7 @@ import (
 	"colod/coordinator/host/platform"
 	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // Site is what the hosts a, b and c of a test need to meet on the loopback device: certificates,
@@ -35,9 +36,11 @@ type Site struct {
 	NetworkYAML string   // the VM's network, if it is not one card
 }
 
-// NewSite makes a site, which is removed when the test ends.
+// NewSite makes a site, which is removed when the test ends. A quick run has only a quarter of the
+// tests that need a site.
 func NewSite(t testing.TB) *Site {
 	t.Helper()
+	need.Turn(t)
 	dir, err := os.MkdirTemp("", "colod") // short: unix sockets live in it
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -29,9 +30,24 @@ func IsSampled() bool { return Amount(testing.Short() || os.Getenv("COLOD_SAMPLE
 // four consecutive values of COLOD_SEED cover all.
 func RunCase(t *testing.T, name string, test func(*testing.T)) {
 	t.Helper()
-	if !IsSampled() || (uint64(sha256.Sum256([]byte(name))[0])+readSeed())%shares == 0 {
+	if !IsSampled() || isInSample(name) {
 		t.Run(name, test)
 	}
+}
+
+// Turn is for a scenario that takes seconds. It skips three of four such tests with -short, or with
+// COLOD_QUICK, which make test sets unless it has RACE=yes. The seed chooses, as in RunCase.
+func Turn(t testing.TB) {
+	t.Helper()
+	// Subtests may build on each other, so they take their turn together.
+	name, _, _ := strings.Cut(t.Name(), "/")
+	if Amount(testing.Short() || os.Getenv("COLOD_QUICK") != "", false) && !isInSample(name) {
+		t.Skip("it is the turn of other scenarios; make test RACE=yes runs all")
+	}
+}
+
+func isInSample(name string) bool {
+	return (uint64(sha256.Sum256([]byte(name))[0])+readSeed())%shares == 0
 }
 
 // SampleRange is the same for cases that have numbers.

@@ -21,3 +21,16 @@ func TestFourSeedsRunEachCaseOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestScenarioHasOneTurnInFour(t *testing.T) {
+	t.Setenv("COLOD_LONG", "")
+	t.Setenv("COLOD_QUICK", "1")
+	runs := 0
+	for seed := range 4 {
+		t.Setenv("COLOD_SEED", strconv.Itoa(seed))
+		t.Run(strconv.Itoa(seed), func(t *testing.T) { Turn(t); runs++ })
+	}
+	if runs != 1 {
+		t.Errorf("it ran %d times", runs)
+	}
+}

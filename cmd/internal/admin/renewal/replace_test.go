@@ -22,6 +22,7 @@ import (
 	lab "colod/deploy/lab/etcd"
 	"colod/internal/certs"
 	"colod/internal/test/must"
+	"colod/internal/test/need"
 )
 
 // testSite has the files of hosts that colod setup has made, and a real etcd. A test plays the
@@ -38,6 +39,7 @@ type testSite struct {
 }
 
 func newTestSite(t *testing.T, validity time.Duration, names ...string) *testSite {
+	need.Turn(t)
 	hosts, errHosts := certs.NewAuthority(setup.HostsAuthority, validity)
 	members, errMembers := certs.NewAuthority(setup.EtcdAuthority, validity)
 	must.OK(t, errors.Join(errHosts, errMembers))
