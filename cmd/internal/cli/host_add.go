@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"colod/cmd/internal/admin/doctor"
 	"colod/cmd/internal/admin/setup"
 	"colod/cmd/internal/admin/setup/wizard"
 	"colod/coordinator/api"
@@ -84,6 +85,7 @@ func (c hostCommands) addHost(cmd *cobra.Command, w *wizard.Wizard) error {
 		c.printJSON(answer)
 	default:
 		fmt.Fprintf(c.out, "Host %s is a host of every VM. colod status shows if it lacks memory or anything else for one.\n", name)
+		printSetupGaps(c.out, doctor.ListSetupGaps(ctx, c.socket))
 	}
 	return nil
 }

@@ -201,7 +201,7 @@ func judgeCertificates(add adder, site *api.Overview) {
 // judgeMessages looks at each host, because the host that survives a failure must report it.
 func judgeMessages(add adder, hosts []api.OverviewHost) {
 	const check = checkMessages
-	var ways, without []string
+	var ways, without, withCommand, withoutCommand []string
 	isWell := true
 	for _, h := range hosts {
 		if !h.Up || h.Problem != "" {
@@ -221,8 +221,17 @@ func judgeMessages(add adder, hosts []api.OverviewHost) {
 		if len(ways) == count {
 			without = append(without, h.Name)
 		}
+		if slices.Contains(ways[count:], "command") {
+			withCommand = append(withCommand, h.Name)
+		} else {
+			withoutCommand = append(withoutCommand, h.Name)
+		}
 	}
-	if slices.Sort(ways); len(without) > 0 {
+	// Mail and webhooks are settings of the site, but a host takes a command only from its own file.
+	if slices.Sort(ways); len(withCommand) > 0 && len(withoutCommand) > 0 {
+		add(check, Note, "copy the key into colod.yaml there, and its program too, then run colod reload and colod notify test",
+			"host %s has notify.command, but it is missing on host %s", withCommand[0], strings.Join(withoutCommand, ", host "))
+	} else if len(without) > 0 {
 		add(check, Note, "run colod set mail.to=ADDRESS or colod set webhook.url=ADDRESS, then colod notify test",
 			"nobody gets a message from host %s when something fails", strings.Join(without, ", host "))
 	} else if isWell {

@@ -69,6 +69,10 @@ func TestGapsOfSite(t *testing.T) {
 		{func(s *S, _ *G) { s.WitnessVerdict.Issues, s.Hosts[0].Verdict.Issues = ending, ending }, []string{"it expires -> Run colod cert renew"}},
 		{func(s *S, _ *G) { s.WitnessVerdict = &verdict.Verdict{Code: verdict.Unknown, Why: "Not checked."} }, []string{"Not checked."}},
 		{func(s *S, _ *G) { s.Hosts[1].Supervision = nil }, []string{"from host b when something fails -> run colod set mail.to="}},
+		{func(s *S, _ *G) { s.Hosts[0].Supervision[0].Part = "notify/command" }, []string{"host a has notify.command, but it is missing on host b"}},
+		{func(s *S, _ *G) {
+			s.Hosts[0].Supervision[0].Part, s.Hosts[1].Supervision[0].Part = "notify/command", "notify/command"
+		}, nil},
 		{func(s *S, _ *G) { s.Hosts[1].Supervision[0].State = "failed" }, []string{"host b cannot send by mail"}},
 		{func(s *S, _ *G) { s.Hosts[1].Problem, s.Hosts[1].CertificateEnd = "silent", time.Time{} }, []string{"when its certificate", "whether it can send"}},
 		{func(s *S, _ *G) { addHost(s, "c", 5<<30, now) }, nil},
