@@ -14,6 +14,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"colod/internal/hardware"
 	"colod/internal/test/must"
 	"colod/netfilter"
 	"colod/proxy/netnstest"
@@ -463,4 +464,38 @@ func TestNewDevicesAreMarked(t *testing.T) {
 	close(done)
 	for range seen { // until the subscription has ended
 	}
+}
+
+// TestOnlyPathMakesIsolatedBridge: a question about the bridge that leads nowhere changes nothing on
+// the host. A VM's path makes that bridge, and makes it again if it is removed.
+func TestOnlyPathMakesIsolatedBridge(t *testing.T) {
+	const name = hardware.TestBridge
+	s := newSite(t)
+	s.host.Must(func() error {
+		for question, ask := range map[string]func(){
+			"CheckBridge": func() { _ = netfilter.CheckBridge(name) },
+			"CheckVLANs":  func() { _ = netfilter.CheckVLANs(name, nil) },
+			"Carrier":     func() { _ = netfilter.Carrier(name) },
+			"Firewall":    func() { _, _ = netfilter.Firewall(name) },
+			"PortDelay":   func() { _, _ = netfilter.PortDelay(name) },
+		} {
+			ask()
+			if made, err := netlink.LinkByName(name); err == nil {
+				t.Errorf("%s has made the bridge", question)
+				_ = netlink.LinkDel(made)
+			}
+		}
+		if err := netfilter.CheckVLANs(name, []netfilter.VLAN{{First: 7, Last: 7}}); err == nil || errors.Is(err, netfilter.ErrMissing) {
+			t.Errorf("a VLAN on the bridge is not refused: %v", err)
+		}
+		return netfilter.CheckVLANs(name, nil)
+	})
+	s.config.Bridge = name
+	p := s.open(t)
+	setMode(t, p, netfilter.Pass)
+	bridge := s.host.Device(name)
+	s.host.Must(func() error { return netlink.LinkDel(bridge) })
+	_, _, err := p.Repair()
+	must.OK(t, err)
+	must.OK(t, p.Verify())
 }

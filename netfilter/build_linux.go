@@ -21,7 +21,7 @@ import (
 // build looks at what is there, refuses what must not be touched, and makes the rest.
 func (p *Path) build() error {
 	c := &p.cfg
-	br, err := p.links.bridge(c.Bridge)
+	br, err := p.links.bridgeToJoin(c.Bridge)
 	if err != nil {
 		return err
 	}

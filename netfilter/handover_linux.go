@@ -103,7 +103,7 @@ func (p *Path) join() (br, tap, port netlink.Link, err error) {
 	if p.mode != Pass {
 		return fail(fmt.Errorf("its mode is %v: only the kernel's own path can be handed over", p.mode))
 	}
-	if br, err = p.links.bridge(p.cfg.Bridge); err != nil {
+	if br, err = p.links.bridgeToJoin(p.cfg.Bridge); err != nil {
 		return nil, nil, nil, err
 	}
 	if tap, err = p.links.find(p.cfg.Tap); err != nil {

@@ -35,6 +35,7 @@ func madeAlias(owner string) string    { return mark + ":" + owner }
 func adoptedAlias(owner string) string { return mark + ":" + owner + ":adopted" }
 
 // links does what netlink does for devices. Its caller serialises.
+// It has a handle of its own, because the package functions of vishvananda/netlink share state.
 type links struct {
 	nl  *netlink.Handle
 	raw map[int]*nl.SocketHandle // for requests of our own
@@ -78,9 +79,6 @@ func (l *links) find(name string) (netlink.Link, error) {
 // bridge returns the bridge, which must exist.
 func (l *links) bridge(name string) (netlink.Link, error) {
 	br, err := l.find(name)
-	if err == nil && name == hardware.TestBridge && (br == nil || br.Attrs().Flags&net.FlagUp == 0) {
-		br, err = l.makeTestBridge()
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -89,6 +87,16 @@ func (l *links) bridge(name string) (netlink.Link, error) {
 			Cure: "make it with the host's network card as a port (docs/install.md, The bridge), or correct network.bridge"}
 	}
 	return br, usable(br)
+}
+
+// bridgeToJoin returns the bridge for a new port. It first makes hardware.TestBridge, if that is the
+// bridge.
+func (l *links) bridgeToJoin(name string) (netlink.Link, error) {
+	br, err := l.bridge(name)
+	if name == hardware.TestBridge && (errors.Is(err, ErrMissing) || err == nil && br.Attrs().Flags&net.FlagUp == 0) {
+		return l.makeTestBridge()
+	}
+	return br, err
 }
 
 // makeTestBridge makes a bridge on which the host has no address, and answers for none of its
@@ -106,7 +114,7 @@ func (l *links) makeTestBridge() (netlink.Link, error) {
 	if err != nil {
 		return nil, &Error{Op: "make bridge", Device: br.Name, Err: err}
 	}
-	return l.find(br.Name)
+	return l.bridge(br.Name)
 }
 
 // openVSwitch is the kind of Open vSwitch's bridges, as the kernel tells it.

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"colod/internal/hardware"
 	"colod/internal/util/bounded"
 )
 
@@ -213,6 +214,12 @@ func vlanChanges(have, want []vlan) (lose, get []vlan) {
 
 // CheckVLANs says why a VM cannot be in these VLANs on the bridge of that name.
 func CheckVLANs(bridge string, want []VLAN) error {
+	if len(want) == 0 {
+		return nil
+	}
+	if bridge == hardware.TestBridge {
+		return &Error{Op: "put the VM into its VLAN on", Device: bridge, Err: errors.New("this bridge has no VLANs"), Cure: "remove network.vlan"}
+	}
 	l, err := openLinks()
 	if err != nil {
 		return err

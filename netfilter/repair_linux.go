@@ -41,7 +41,7 @@ func (p *Path) Repair() (did string, fresh bool, err error) {
 		return "", false, err
 	}
 	whole := port != nil && uplink != nil && uplink.Attrs().Index == int(p.client.index)
-	br, err := p.links.bridge(p.cfg.Bridge)
+	br, err := p.links.bridgeToJoin(p.cfg.Bridge)
 	if err != nil {
 		if whole && errors.Is(err, ErrMissing) && p.links.masterOf(port) != "" {
 			return "", false, nil

@@ -22,6 +22,7 @@ import (
 	"colod/coordinator/host/preflight"
 	"colod/internal/certs"
 	"colod/internal/fallback"
+	"colod/internal/hardware"
 	"colod/internal/sys/kvmprobe"
 	"colod/internal/sys/netconn"
 	"colod/internal/sys/sandbox"
@@ -270,7 +271,9 @@ func configured(add adder, c *config.Config) {
 				add("bridge", Bad, cure, "VM %s: bridge %s: %v", p.Name, name, err)
 			} else {
 				add("bridge", OK, "", "VM %s: %s", p.Name, name)
-				bridge(add, p.Name, name)
+				if name != hardware.TestBridge { // no client reaches it, and it may not exist yet
+					bridge(add, p.Name, name)
+				}
 			}
 		}
 		for _, n := range p.Cards() {
