@@ -88,7 +88,7 @@ func (c *cli) replaceAuthorities(ctx context.Context, cfg *config.Config, again 
 		h.CADir = dir
 	}
 	if !c.json {
-		fmt.Fprintln(c.err, "replacing the certificate authorities, which takes about a minute")
+		h.OnReplacing = func() { fmt.Fprintln(c.err, "replacing the certificate authorities, which takes about a minute") }
 	}
 	return h.Replace(ctx, again, off...)
 }

@@ -63,6 +63,8 @@ type Host struct {
 	Wait   time.Duration // for the other machines
 	// FetchCluster asks the host's daemon. Only a replacement of the authorities needs it.
 	FetchCluster func(context.Context) (*api.Cluster, error)
+	// OnReplacing, if set, is called when the hosts have been asked to replace the authorities.
+	OnReplacing func()
 }
 
 // RenewAll renews the certificates of all hosts and of the witness now.

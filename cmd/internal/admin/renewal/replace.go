@@ -90,6 +90,9 @@ func (h *Host) Replace(ctx context.Context, again bool, off ...string) Replaceme
 	if err != nil {
 		return Replacement{Reason: err.Error() + ". When the witness answers, run colod cert replace"}
 	}
+	if h.OnReplacing != nil {
+		h.OnReplacing()
+	}
 	return h.followReplacement(ctx)
 }
 
