@@ -54,7 +54,11 @@ for way in protect create import; do
 		rm -rf "$HOSTS_DIR"/shared/nas/*
 		passes "$second" 'colod backup web1'
 		says /srv/shared/nas/_requested/web1/
-		if [[ $way == protect ]]; then
+		if [[ $way == create ]]; then # this VM has a CD for cloud-init
+			passes "$second" 'colod clone web1 web2'
+			await web2 web1
+			passes "$first" 'colod delete web2 --disks --yes'
+		elif [[ $way == protect ]]; then
 			passes "$first" 'colod restore drill /srv/shared/nas/_requested/web1 --yes'
 			await drill web1
 			passes "$second" 'colod show drill; colod status'

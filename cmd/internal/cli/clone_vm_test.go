@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/internal/test/must"
 )
@@ -24,14 +25,14 @@ func TestClone(t *testing.T) {
 	raw, s := filepath.Join(t.TempDir(), "raw"), newProtectSite(t)
 	must.OK(t, os.WriteFile(raw, bytes.Repeat([]byte("a disk. "), 1<<17), 0o600))
 	in := func(name string) string { return filepath.Join(s.dir, name) }
-	original := strings.NewReplacer(`"smp": 2`, `"args": ["-uuid", "`+uuid+`"]`, `"x"`, `"a"`, `"y"`, `"b"`, "203.0.113", "198.51.100", "gone0", "br0").Replace(lostVM)
+	original := strings.NewReplacer(`"smp": 2`, `"args": ["-uuid", "`+uuid+`"]`, `"x"`, `"a"`, `"y"`, `"b"`, "203.0.113", "127.0.0", "gone0", "br0").Replace(lostVM)
 	p, err := config.CheckPair("original", []byte(original))
 	must.OK(t, err)
 	p.VM.QEMU, p.CDROMs = "qemu-system-x86_64", nil
 	text, err := config.AddPair("a.yaml", []byte(s.read("a.yaml")), config.FormatEntry(p))
 	must.OK(t, err)
 	s.write("a.yaml", string(text))
-	disks, mux := offerDescribed(t, raw, time.Now(), original), http.NewServeMux()
+	disks, mux := offerDescribed(t, raw, time.Now(), api.BackupMachine{Config: original}), http.NewServeMux()
 	backups := &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "colod" },
 		Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", disks) }},

@@ -41,7 +41,7 @@ func TestCreate(t *testing.T) {
 		{"none", "web --image web1.img --memory 64M --memory 1G", "takes one value"},
 		{"none", "web --image web1.img --address 192.0.2.7/24 --address 192.0.2.8/24", "already gets"},
 		{"none", "web --image web1.img --address 192.0.2.1/24 --gateway 192.0.2.1", "router's own"},
-		{"none", "web --image web1.img --address 198.51.100.2/24", "belongs to host b"},
+		{"path-b", "web --image web1.img --address 198.51.100.2/24", "belongs to host b"},
 		{"none", "elsewhere --image web1.img", "choose another name\n"},
 		{"none", "../web --image web1.img", "name"},
 		{"fail-qemu-img-convert", "web --image web1.img --ssh-key key.pub", "no luck"},

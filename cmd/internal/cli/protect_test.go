@@ -68,6 +68,7 @@ type protectSite struct {
 
 func newProtectSite(t *testing.T) *protectSite {
 	need.Programs(t, "qemu-img")
+	need.Turn(t)
 	s := &protectSite{t: t, dir: t.TempDir()}
 	must.OK(t, os.MkdirAll(filepath.Join(s.dir, "bin"), 0o755))
 	image, err := exec.LookPath("qemu-img")
@@ -83,10 +84,11 @@ func newProtectSite(t *testing.T) *protectSite {
 	usualHook := hypervisor.LibvirtHook
 	hypervisor.LibvirtHook = filepath.Join(s.dir, "qemu.d", "colod")
 	t.Cleanup(func() { hypervisor.LibvirtHook = usualHook })
-	head, _, _ := strings.Cut(rightConfig, "pairs:")
+	// Files and bridges are checked only for a configuration that has an address of this machine.
+	head, _, _ := strings.Cut(strings.Replace(rightConfig, "198.51.100.1:7420", "127.0.0.1:7420", 1), "pairs:")
 	disk := filepath.Join(s.dir, "web1.img")
 	for name, text := range map[string]string{
-		"a.yaml": "# mine\n" + head + "spare: {bridge: br0}\npairs: [] # none yet\n", "b.yaml": strings.NewReplacer("node: a", "node: b", "100.1:7420", "100.2:7420").Replace(head) + "spare: {bridge: br0}\npairs: []\n",
+		"a.yaml": "# mine\n" + head + "spare: {bridge: br0}\npairs: [] # none yet\n", "b.yaml": strings.NewReplacer("node: a", "node: b", "0.1:7420", "0.2:7420").Replace(head) + "spare: {bridge: br0}\npairs: []\n",
 		"state": "running\n", "autostart": "enable\n", "web1.img": strings.Repeat("a disk of a guest", 1<<17),
 		"domain.xml": `<domain type='kvm'><name>web1</name><memory unit='MiB'>512</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>
 <disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='` + disk + `'/><target dev='vda' bus='virtio'/></disk>
@@ -141,8 +143,11 @@ func (s *protectSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	} else if r.URL.Path == "/v1/cluster" {
 		var hosts []api.ClusterNode
-		for name, address := range map[string]string{"a": "198.51.100.1:7420", "b": "198.51.100.2:7420"} {
+		for name, address := range map[string]string{"a": "127.0.0.1:7420", "b": "127.0.0.2:7420"} {
 			hosts = append(hosts, api.ClusterNode{Up: true, Name: name, Address: address, Accel: []string{"kvm"}, QEMU: "7.2.22", MemFree: 1 << 40, Spare: true})
+			if s.has("path-" + name) {
+				hosts[len(hosts)-1].Node.Paths = []string{"198.51.100.2:7421"}
+			}
 			if s.has("flags-" + name) {
 				hosts[len(hosts)-1].GuestFlags = strings.Fields(s.read("flags-" + name))
 			}

@@ -18,6 +18,7 @@ import (
 	"colod/internal/hardware"
 	"colod/internal/test/must"
 	"colod/internal/test/need"
+	"colod/qmp"
 )
 
 const lostVM = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1:7420"}, {"name": "y", "address": "203.0.113.2:7420"}],
@@ -29,10 +30,10 @@ const lostVM = `{"name": "web1", "nodes": [{"name": "x", "address": "203.0.113.1
 // Its clock shows now.
 func offerVM(t *testing.T, raw string, now time.Time) (socket string) {
 	t.Helper()
-	return offerDescribed(t, raw, now, lostVM)
+	return offerDescribed(t, raw, now, api.BackupMachine{Config: lostVM})
 }
 
-func offerDescribed(t *testing.T, raw string, now time.Time, description string) (socket string) {
+func offerDescribed(t *testing.T, raw string, now time.Time, machine api.BackupMachine) (socket string) {
 	t.Helper()
 	need.Programs(t, "qemu-nbd")
 	socket, disk := filepath.Join(t.TempDir(), "api"), filepath.Join(t.TempDir(), "nbd")
@@ -48,7 +49,7 @@ func offerDescribed(t *testing.T, raw string, now time.Time, description string)
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(v) })
 	}
 	answer("/", struct{}{})
-	answer("/v1/pairs/web1/backup/1/machine", api.BackupMachine{Config: description})
+	answer("/v1/pairs/web1/backup/1/machine", machine)
 	mux.HandleFunc("/v1/pairs/web1/backup", func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_ = json.NewEncoder(w).Encode(api.BackupAnswer{Snapshot: &api.BackupSnapshot{ID: "1", Pair: "web1", Time: now, Machine: true,
@@ -113,7 +114,7 @@ func TestRestoreOnNewHosts(t *testing.T) {
 	}
 	const generationID = "43dc0cf8-809b-4adb-9bea-a9abb5f3d90e"
 	description := strings.Replace(lostVM, `"smp": 2`, `"smp": 2, "args": ["-device", "vmgenid,guid=`+generationID+`"]`, 1)
-	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerDescribed(t, raw, time.Now(), description)); code != exitOK {
+	if code, said := run("backup", "web1", backups, "--keep", "2", "--socket", offerDescribed(t, raw, time.Now(), api.BackupMachine{Config: description})); code != exitOK {
 		t.Fatal(said)
 	}
 	if code, said := run("restore", "web1", backups, "--check", "--socket", "/nowhere"); code != exitOK || strings.Count(said, "checksum correct") != 2 {
@@ -224,6 +225,25 @@ func TestRestoreBeside(t *testing.T) {
 	restore("back --bridge br0", "br0", true, "its old MAC address")
 }
 
+// TestRestoreChecksFirmware: a VM is not restored on a host whose firmware cannot use its variables.
+func TestRestoreChecksFirmware(t *testing.T) {
+	_, err := qmp.FindFirmware(0)
+	need.That(t, err == nil, "UEFI firmware: sudo make setup installs it")
+	raw, backups, s := filepath.Join(t.TempDir(), "raw"), t.TempDir(), newProtectSite(t)
+	must.OK(t, os.WriteFile(raw, make([]byte, 1<<20), 0o600))
+	in := func(name string) string { return filepath.Join(s.dir, name) }
+	machine := api.BackupMachine{Config: strings.Replace(lostVM, `"smp": 2`, `"firmware": "uefi"`, 1), Variables: make([]byte, 4096)}
+	var said bytes.Buffer
+	if execute(t.Context(), "", []string{"backup", "web1", backups, "--no-check", "--socket", offerDescribed(t, raw, time.Now(), machine)}, &said, &said) != exitOK {
+		t.Fatal(said.String())
+	}
+	before := s.read("a.yaml") + s.read("b.yaml")
+	code := execute(t.Context(), "", []string{"restore", "web1", backups, "--yes", "--socket", in("api.sock"), "--config", in("a.yaml"), "--to", in("images")}, &said, &said)
+	if code == exitOK || !strings.Contains(said.String(), "does not fit the VM's variables") || s.read("a.yaml")+s.read("b.yaml") != before {
+		t.Errorf("exit status %d, %s", code, &said)
+	}
+}
+
 // TestRestoreGuardsDescription: an edited backup chooses no program and no file of the hosts, also
 // with --force.
 func TestRestoreGuardsDescription(t *testing.T) {
@@ -232,7 +252,7 @@ func TestRestoreGuardsDescription(t *testing.T) {
 	in := func(name string) string { return filepath.Join(s.dir, name) }
 	restore := func(edits ...string) (int, string) {
 		var said bytes.Buffer
-		dir, socket := t.TempDir(), offerDescribed(t, raw, time.Now(), strings.NewReplacer(edits...).Replace(lostVM))
+		dir, socket := t.TempDir(), offerDescribed(t, raw, time.Now(), api.BackupMachine{Config: strings.NewReplacer(edits...).Replace(lostVM)})
 		if execute(t.Context(), "", []string{"backup", "web1", dir, "--no-check", "--socket", socket}, &said, &said) != exitOK {
 			t.Fatal(said.String())
 		}

@@ -23,6 +23,7 @@ import (
 	"colod/coordinator/witness/registry"
 	"colod/internal/hardware"
 	"colod/internal/util/atomicfile"
+	"colod/qmp"
 )
 
 // This file restores a backup as a new VM, on hosts that do not have that VM.
@@ -274,7 +275,10 @@ func (n *newVM) findFiles() error {
 
 // checkHosts asks both hosts whether they can run the VM.
 func (n *newVM) checkHosts(ctx context.Context) error {
-	here, err := configfile.AddVM(ctx, n.o.Config, n.Config, "", true)
+	// The CD images in the backup are not written yet.
+	early := *n.vmConfig
+	early.CDROMs = slices.DeleteFunc(slices.Clone(early.CDROMs), func(path string) bool { return len(n.cds[path]) > 0 })
+	here, err := configfile.AddVM(ctx, n.o.Config, config.FormatEntry(&early), "", true)
 	if err != nil {
 		return err
 	}
@@ -284,6 +288,12 @@ func (n *newVM) checkHosts(ctx context.Context) error {
 	}
 	problems, notes := protect.JudgeHosts(here, n.there, need)
 	n.Notes = append(n.Notes, notes...)
+	// Nor are the UEFI variables written yet, so the host has accepted firmware of any size.
+	if size := len(n.Backup.Machine.Variables); n.vmConfig.VM.UEFI() && size > 0 {
+		if _, err := qmp.FindFirmware(int64(size)); err != nil {
+			problems = append(problems, err.Error())
+		}
+	}
 	if n.isClone {
 		return refuseClone(problems, min(here.Free, n.there.Free)-need)
 	}
