@@ -179,8 +179,8 @@ purging() { # a purge deletes what colod wrote for itself, and nothing else; wha
 	local kept=(var/lib/colod/images/guest1.qcow2 var/lib/colod/guest2.qcow2 var/lib/colod/guests/guest3.img var/lib/colod/pairs/guest1/notes
 		var/lib/colod/disks/guest1/0.active.qcow2 var/lib/colod/disks/guest1/ledger.json var/lib/colod/arbiter/guest1 var/lib/colod/events/my.jsonl var/lib/colod/backups/guest1.qcow2
 		var/lib/colod-images/guest4.qcow2 etc/colod/colod.yaml etc/colod/ca/ca.key srv/guest5.img)
-	local entries=(needed installation.id replaced-hosts site site-keys guests/g7 pairs/guest1/history)
-	local own=(backup-mount.%2Fmnt audit.log drain arbiter.id arbiter.address notify certificates/node site-files/api.tokens events/00000001.jsonl checkpoints/00000001.jsonl reports/guest1/00000000000000000001.reports backups/guest1 backup-ages/guest1)
+	local entries=(needed installation.id replaced-hosts site site-keys guests/g7 pairs/guest1/history backing/1.json)
+	local own=(backup-mount.%2Fmnt agent-port-b audit.log drain arbiter.id arbiter.address notify certificates/node site-files/api.tokens events/00000001.jsonl checkpoints/00000001.jsonl reports/guest1/00000000000000000001.reports backups/guest1 backup-ages/guest1)
 	rm -rf "$tmp/host"
 	for f in "${kept[@]}"; do install -D <(head -c 100000 /dev/zero) "$tmp/host/$f"; done
 	ln -s /srv/guest5.img "$state/guests/guest5.img"

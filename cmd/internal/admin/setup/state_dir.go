@@ -2,32 +2,28 @@ package setup
 
 import (
 	"errors"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 
 	"colod/coordinator/host/backupdir"
+	"colod/coordinator/witness/registry"
 )
 
 // CleanStateDir is part of undoing colod setup. It removes the files that a host without VMs keeps
 // in its state directory. It returns the paths of all other files there.
 func CleanStateDir(dir string) (left []string, err error) {
-	for _, name := range []string{"arbiter.id", "arbiter.address", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "trial", "site", "site-keys", "site-files", "sessions", "needed"} {
+	for _, name := range []string{"arbiter.id", "arbiter.address", "installation.id", "replaced-hosts", "audit.log", "notify", "certificates", "events", "checkpoints", "reports", "trial", "site", "site-keys", "site-files", "sessions", "needed", "drain"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return nil, err
 		}
 	}
-	// The next site would take the record of a former VM for that of its own VM of this name.
-	vms, _ := os.ReadDir(filepath.Join(dir, "pairs")) // what cannot be read is reported as left
-	for _, p := range vms {
-		path := filepath.Join(dir, "pairs", p.Name())
-		for _, note := range []string{"newest-record", "history"} {
-			if err := os.Remove(filepath.Join(path, note)); err != nil && p.IsDir() && !errors.Is(err, os.ErrNotExist) {
-				return nil, err
-			}
-		}
-		_ = syscall.Rmdir(path) // notes about images stay with the images
+	if err := removeVMNotes(dir); err != nil {
+		return nil, err
 	}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -35,7 +31,8 @@ func CleanStateDir(dir string) (left []string, err error) {
 	}
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
-		if strings.HasPrefix(e.Name(), backupdir.NotePrefix) && os.Remove(path) == nil {
+		isNote := strings.HasPrefix(e.Name(), backupdir.NotePrefix) || strings.HasPrefix(path, registry.LocateAgentPortNote(dir, ""))
+		if isNote && os.Remove(path) == nil {
 			continue
 		}
 		if syscall.Rmdir(path) != nil { // only if it is an empty directory
@@ -43,4 +40,37 @@ func CleanStateDir(dir string) (left []string, err error) {
 		}
 	}
 	return left, err
+}
+
+// removeVMNotes removes the notes on former VMs, which the next site would apply to its own VMs of
+// these names. A user may have put images or backups beside the notes, and those stay. So do the
+// directories disks and backing, which describe images.
+func removeVMNotes(dir string) (err error) {
+	for _, pattern := range []string{"pairs/*/*", "pairs/*", "guests/*", "backups/*", "backup-ages/*"} {
+		names, _ := fs.Glob(os.DirFS(dir), pattern) // what cannot be read is reported as left
+		for _, name := range names {
+			path := filepath.Join(dir, name)
+			if isCrashes, _ := filepath.Match("pairs/*/crashes", name); isCrashes || isStateFile(path) {
+				err = errors.Join(err, os.RemoveAll(path))
+			} else if pattern == "pairs/*" {
+				_ = syscall.Rmdir(path) // only if it is empty
+			}
+		}
+	}
+	return err
+}
+
+// isStateFile reports whether a file begins with a kind of package statefile.
+func isStateFile(path string) bool {
+	if st, err := os.Lstat(path); err != nil || !st.Mode().IsRegular() {
+		return false
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	head, _ := io.ReadAll(io.LimitReader(f, 64))
+	isKind, _ := regexp.Match(`^colod-[a-z-]+-[0-9]+\n`, head)
+	return isKind
 }

@@ -4,30 +4,42 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"colod/internal/test/must"
+	"colod/internal/util/statefile"
 )
 
-// TestCleanStateDir: what somebody else has put into the state directory stays.
+// TestCleanStateDir: no note stays for the host's next site. Images stay, with their records, and so
+// does what somebody else has put into the state directory.
 func TestCleanStateDir(t *testing.T) {
 	dir := t.TempDir()
-	for _, path := range []string{"events/1.jsonl", "guests/", "disks/web1/disk0.qcow2", "web2.img", "arbiter.id", "pairs/deleted/newest-record", "site", "site-files/api.tokens"} {
-		isDir := strings.HasSuffix(path, "/")
-		path = filepath.Join(dir, path)
-		must.OK(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		if isDir {
-			must.OK(t, os.Mkdir(path, 0o700))
-		} else if err := os.WriteFile(path, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+	in := func(name string) string { return filepath.Join(dir, name) }
+	notes := []string{
+		"events/1.jsonl", "arbiter.id", "site", "site-files/api.tokens", "agent-port-b", "drain", "reports/web1/1.reports",
+		"pairs/web1/newest-record", "pairs/web1/maintenance", "pairs/web1/guest", "pairs/web1/crashes/1.png",
+		"guests/web1", "backups/web1", "backup-ages/web1",
 	}
+	for _, name := range append(notes, "disks/web1/files.json") {
+		must.OK(t, statefile.Write(in(name), "colod-note-1", nil))
+	}
+	images := []string{"disks/web1/disk0.qcow2", "web2.img", "guests/web3.img", "backups/web1-disk0.qcow2"}
+	for _, name := range images {
+		must.OK(t, os.WriteFile(in(name), make([]byte, 512), 0o600))
+	}
+	must.OK(t, os.Mkdir(in("empty"), 0o700))
+
 	left, err := CleanStateDir(dir)
-	if want := []string{filepath.Join(dir, "disks"), filepath.Join(dir, "web2.img")}; err != nil || !slices.Equal(left, want) {
+	if want := []string{in("backups"), in("disks"), in("guests"), in("web2.img")}; err != nil || !slices.Equal(left, want) {
 		t.Errorf("%v, %v is left, want %v", left, err, want)
 	}
-	if _, err := os.Stat(filepath.Join(dir, "disks/web1/disk0.qcow2")); err != nil {
-		t.Error(err)
+	for _, name := range notes {
+		if _, err := os.Stat(in(name)); err == nil {
+			t.Errorf("%s is left", name)
+		}
+	}
+	for _, name := range append(images, "disks/web1/files.json") {
+		_, err := os.Stat(in(name))
+		must.OK(t, err)
 	}
 }
