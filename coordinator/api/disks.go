@@ -42,14 +42,15 @@ const (
 	KeptFormer     = "former"     // renamed until a copy or a snapshot has arrived
 	KeptDiffering  = "differing"  // at the disk's own path; it differs from another host's image
 	KeptUnfinished = "unfinished" // at the disk's own path; a copy to it was interrupted
-	KeptSnapshot   = "snapshot"   // a file of a snapshot that no other host is known to have
+	KeptNewest     = "newest"     // an image or overlays on which the VM may last have run without a secondary
+	KeptSnapshot   = "snapshot"   // a file or a directory of snapshots that no other host is known to have
 	KeptBackups    = "backups"    // a directory of backups on the host's own storage
 )
 
 // KeptImage is a file that may hold data which the VM's present disk lacks. colod never deletes one
 // that has no kind.
 type KeptImage struct {
-	// Absent under kept. Otherwise former, differing, unfinished, snapshot or backups.
+	// Absent under kept. Otherwise former, differing, unfinished, newest, snapshot or backups.
 	Kind    string    `json:"kind,omitempty"`
 	Host    string    `json:"host"`
 	Disk    int       `json:"disk"`

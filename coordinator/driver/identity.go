@@ -40,11 +40,8 @@ import (
 //   - Images are in doubt if they may lack writes. A Worth's Lost says why the images may be
 //     outdated, and Restored that a person has put them there.
 
-const (
-	historyKind = "colod-history-1"
-	// historyRetry is the time between two attempts to save the history.
-	historyRetry = 5 * time.Second
-)
+// historyRetry is the time between two attempts to save the history.
+const historyRetry = 5 * time.Second
 
 // history is the tracker that the pair machine updates, and what has been saved of it. Loop only.
 type history struct {
@@ -54,11 +51,11 @@ type history struct {
 	isAhead bool             // the history is newer than the saved records of the images
 }
 
-func (d *Driver) historyPath() string { return filepath.Join(d.state, "history") }
+func (d *Driver) historyPath() string { return filepath.Join(d.state, statedir.HistoryFile) }
 
 // readHistory returns the saved history of the VM's disks, which is empty if it is not known.
 func readHistory(path string, log zerolog.Logger) (saved identity.History) {
-	if err := statefile.Read(path, historyKind, &saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := statefile.Read(path, statedir.HistoryKind, &saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn().Err(err).Msg("the history of the disks here is not known, so the VM may need --force to start from them, and a copy keeps them")
 		return identity.History{}
 	}
@@ -137,7 +134,7 @@ func (d *Driver) writeHistory(r *identity.Report) bool {
 	if r.Head() == "" {
 		err = statefile.Remove(d.historyPath())
 	} else {
-		err = statefile.Write(d.historyPath(), historyKind, r.History)
+		err = statefile.Write(d.historyPath(), statedir.HistoryKind, r.History)
 	}
 	if err := errors.Join(err, statedir.AddReplaced(d.stateDir, r.Replaced)); err != nil {
 		d.log.Warn().Err(err).Msg("cannot save the history of the disks; colod tries again")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"colod/coordinator/host/platform"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/identity"
 	"colod/coordinator/witness"
@@ -46,7 +47,7 @@ func TestEpochIsSaved(t *testing.T) {
 	d.loop.call(func() { head = d.history.Report().Head() })
 	d.workers.disk.awaitQueued()
 	var saved identity.History
-	if err := statefile.Read(d.historyPath(), historyKind, &saved); err != nil || head == "" || saved.Head() != head {
+	if err := statefile.Read(d.historyPath(), statedir.HistoryKind, &saved); err != nil || head == "" || saved.Head() != head {
 		t.Errorf("the VM runs in the epoch %q, and saved is %q: %v", head, saved.Head(), err)
 	}
 }

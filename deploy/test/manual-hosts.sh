@@ -34,6 +34,12 @@ check_idle() {
 	! on "$1" pgrep -a colod-web1 || die "the removed host $1 runs a VM"
 }
 
+# await_loss SURVIVOR LOST: a killed host closes its connections, so the VM is alone before the heartbeats are missed.
+await_loss() {
+	hosts_wait 60 "$1 has not noticed the loss of $2" holds "$1" 'host list' "[n['up'] for n in j['nodes'] if n['name'] == '$2'] == [False]"
+	hosts_wait 60 "$1 does not continue alone" holds "$1" 'status web1' "j['pairs'][0]['state'] == 'solo'"
+}
+
 # begin HOST... makes a site of a and b with web1, which has a CD, two cards and a snapshot. The other hosts have the package.
 begin() {
 	step "two hosts"
@@ -57,14 +63,16 @@ change() {
 	step "replace b"
 	hosts_wipe b
 	on a ssh -O exit b 2>/dev/null || true
-	hosts_wait 60 "a does not continue alone" holds a 'status web1' "j['pairs'][0]['state'] == 'solo'"
+	await_loss a b
 	typed a replace-host
 	await_on a b web1
 	load_check "the replacement of b"
 
 	step "add c, and retire a"
 	generation=$(ask a 'status web1' "j['pairs'][0]['generation']")
+	passes a "echo 'notify: {command: [/bin/true]}' >>/etc/colod/colod.yaml && colod reload"
 	typed a add-host
+	says 'host a has notify.command, but it is missing on host b, host c'
 	holds a 'status web1' "j['pairs'][0]['generation'] == $generation" || die "the VM has lost its protection for the new host"
 	ANSWER=a typed b remove-host
 	says 'Protected on other hosts: web1'
@@ -119,7 +127,7 @@ losses() {
 	step "a is lost, and is removed before another host comes"
 	store_data $address lost
 	cut_power a
-	hosts_wait 60 "b does not continue alone" holds b 'status web1' "j['pairs'][0]['state'] == 'solo'"
+	await_loss b a
 	typed b remove-host
 	says 'Switch it off'
 	passes b 'colod cert replace --off a'
@@ -129,7 +137,10 @@ losses() {
 	hosts_boot a
 	hosts_wait 60 "the removed host a still reaches the witness" holds a status "'was removed' in str(j.get('supervision'))"
 	! on a pgrep -a colod-web1 || die "the removed host a runs a VM"
+	passes a 'colod disk list --here'
+	says 'Only this host may have .*\.snapshots'
 	typed a clean-host
+	says 'Save .*\.snapshots before'
 	check_gone a web1 b c
 	await_data $address lost
 	passes c 'colod config save; colod reload; grep -A3 nodes: /etc/colod/colod.yaml'

@@ -3443,7 +3443,7 @@ components:
       description: "KeptImage is a file that may hold data which the VM's present disk lacks. colod never deletes one that has no kind."
       required: [host, disk, path, image, reason, written]
       properties:
-        kind: {type: string, description: "Absent under kept. Otherwise former, differing, unfinished, snapshot or backups."}
+        kind: {type: string, description: "Absent under kept. Otherwise former, differing, unfinished, newest, snapshot or backups."}
         host: {type: string}
         disk: {type: integer}
         path: {type: string, description: "present path of the image"}

@@ -226,9 +226,17 @@ func (l *Layout) MayBeNamed(name string) error {
 func (l *Layout) savedFile(name string, d *SavedDisk) string {
 	of := &l.Disks[d.Disk]
 	if of.Device {
-		return filepath.Join(l.savedDir(), fmt.Sprintf("%s-disk%d.%s", name, d.Disk, d.Format))
+		return filepath.Join(l.SavedPlace(of), fmt.Sprintf("%s-disk%d.%s", name, d.Disk, d.Format))
 	}
-	return filepath.Join(of.place()+".snapshots", name+"."+d.Format)
+	return filepath.Join(l.SavedPlace(of), name+"."+d.Format)
+}
+
+// SavedPlace returns the directory that has the images of a disk's snapshots.
+func (l *Layout) SavedPlace(d *Disk) string {
+	if !d.Device {
+		return d.place() + ".snapshots"
+	}
+	return l.savedDir()
 }
 
 // place is the image file itself, where the path is a link to it. The file need not be there.

@@ -1,13 +1,17 @@
 package storage
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
 	"colod/coordinator/driver/storage/images"
 	"colod/coordinator/host/machine"
+	"colod/coordinator/host/statedir"
 	"colod/internal/util/statefile"
 	"colod/qmp/disk"
 )
@@ -43,8 +47,20 @@ func ListHostInventory(cfg *config.Config) (all []api.KeptImage) {
 	vms, _ := os.ReadDir(root) // a host that never had a VM has no such directory
 	for _, vm := range vms {
 		book := openInventory(&disk.Layout{Dir: filepath.Join(root, vm.Name())}, cfg.Node)
+		// The site may not know of such writes, for example if its witness was restored.
+		history, err := statedir.ReadHistory(cfg.StateDir, vm.Name())
+		isUnknown := err != nil && !errors.Is(err, fs.ErrNotExist) // a deleted VM has no history
+		ledger, err := book.Layout.Ledger()
+		mayHaveTakenOver := err != nil || ledger.Promoted
+		if isUnknown || history.IsHeadOnlyOn(cfg.Node) || mayHaveTakenOver {
+			book.NoteNewest()
+		}
+		if mayHaveTakenOver {
+			all = append(all, api.KeptImage{Kind: api.KeptNewest, Host: cfg.Node, Path: book.Layout.Dir,
+				Reason: "the overlays there may have writes from after a takeover, which the images lack"})
+		}
 		book.FindBackups(cfg.Backup.To, vm.Name())
-		all = append(all, book.ListInventory()...)
+		all = slices.Concat(all, book.ListInventory(), book.ListSnapshotPlaces())
 	}
 	return all
 }

@@ -10,9 +10,11 @@ import (
 
 	"colod/coordinator/api"
 	"colod/coordinator/config"
+	"colod/coordinator/host/statedir"
 	"colod/coordinator/pair"
 	"colod/coordinator/pair/identity"
 	"colod/internal/test/must"
+	"colod/internal/util/statefile"
 	"colod/qmp/disk"
 )
 
@@ -47,12 +49,77 @@ func TestInventory(t *testing.T) {
 	if st := k.Status(); !slices.Equal(listKinds(st.Kept), want[:1]) || !slices.Equal(listKinds(st.OnlyHere), want[1:]) {
 		t.Errorf("the status has %+v and %+v", st.Kept, st.OnlyHere)
 	}
-	if all := ListHostInventory(cfg); !slices.Equal(listKinds(all), want) {
+	// Host b may have been erased since it got the snapshot "shared".
+	if all := ListHostInventory(cfg); !slices.Equal(listKinds(all), append(want, api.KeptSnapshot)) || all[len(want)].Path != image+".snapshots" {
 		t.Errorf("without a daemon: %+v", all)
 	}
 	k.Book.BeginCopy(nil)
 	if all := ListHostInventory(cfg); !slices.Contains(listKinds(all), api.KeptUnfinished) {
 		t.Errorf("after an interrupted copy: %+v", all)
+	}
+}
+
+// A host that is to be erased names the images on which the VM last ran alone.
+func TestInventoryHasNewestImages(t *testing.T) {
+	dir := t.TempDir()
+	image := filepath.Join(dir, "image")
+	must.OK(t, os.WriteFile(image, []byte("data"), 0o600))
+	k := newTestPair().disks(t, &disk.Layout{
+		Dir: filepath.Join(dir, "disks", "g"), Disks: []disk.Disk{{Path: image, Format: disk.Raw, Size: 1 << 20, Kind: disk.Replicated}},
+	})
+	k.Opened()
+	k.Left()
+	cfg, history := &config.Config{Node: "a", StateDir: dir}, filepath.Join(dir, "pairs", "g", statedir.HistoryFile)
+	for other, want := range map[identity.Epoch][]string{"2.y": nil, "1.x": {api.KeptNewest}} {
+		h := identity.History{Epochs: []identity.Epoch{"1.x", "2.y"}, Holders: []identity.Holder{
+			{Machine: identity.Machine{Name: "a"}, Epoch: "2.y"}, {Machine: identity.Machine{Name: "b"}, Epoch: other},
+		}}
+		must.OK(t, statefile.Write(history, statedir.HistoryKind, h))
+		if all := ListHostInventory(cfg); !slices.Equal(listKinds(all), want) {
+			t.Errorf("host b has the epoch %s: %+v", other, all)
+		}
+	}
+	must.OK(t, os.WriteFile(history, []byte("damaged"), 0o600))
+	if all := ListHostInventory(cfg); len(all) != 1 || all[0].Path != image {
+		t.Errorf("with a damaged history: %+v", all)
+	}
+	must.OK(t, errors.Join(os.Remove(history), k.layout.Promoting()))
+	if all := ListHostInventory(cfg); len(all) != 2 || all[0].Path != k.layout.Dir || all[1].Path != image {
+		t.Errorf("after a takeover: %+v", all)
+	}
+	must.OK(t, os.WriteFile(filepath.Join(k.layout.Dir, "ledger.json"), []byte("damaged"), 0o600))
+	if all := ListHostInventory(cfg); len(all) != 2 {
+		t.Errorf("with a damaged ledger: %+v", all)
+	}
+}
+
+// A host that is to be erased names the snapshots of a removed disk too, which no new host gets.
+func TestInventoryHasSnapshotsOfRemovedDisk(t *testing.T) {
+	dir := t.TempDir()
+	l := disk.Layout{Dir: filepath.Join(dir, "disks", "g")}
+	for _, name := range []string{"stays", "goes"} {
+		l.Disks = append(l.Disks, disk.Disk{Path: filepath.Join(dir, name), Format: disk.Raw, Size: 1 << 20, Kind: disk.Replicated})
+		must.OK(t, os.WriteFile(filepath.Join(dir, name), []byte("data"), 0o600))
+	}
+	snapshots := filepath.Join(dir, "goes.snapshots")
+	must.OK(t, errors.Join(os.Mkdir(snapshots, 0o700), os.WriteFile(filepath.Join(snapshots, "monday.raw"), []byte("data"), 0o600)))
+	for _, disks := range [][]disk.Disk{l.Disks, l.Disks[:1]} {
+		k := newTestPair().disks(t, &disk.Layout{Dir: l.Dir, Disks: disks})
+		k.Opened()
+		k.Left()
+	}
+	cfg := &config.Config{Node: "a", StateDir: dir}
+	if all := ListHostInventory(cfg); len(all) != 1 || all[0].Path != snapshots {
+		t.Errorf("%+v", all)
+	}
+	must.OK(t, errors.Join(os.RemoveAll(snapshots), os.Symlink(snapshots, snapshots))) // not even root can read that
+	if all := ListHostInventory(cfg); len(all) != 1 || all[0].Path != snapshots {
+		t.Errorf("with a directory that cannot be read: %+v", all)
+	}
+	must.OK(t, os.Remove(snapshots))
+	must.OK(t, os.WriteFile(filepath.Join(l.Dir, "files.json"), []byte("damaged"), 0o600))
+	if all := ListHostInventory(cfg); len(all) != 1 || all[0].Path != l.Dir {
+		t.Errorf("with a damaged record of the images: %+v", all)
 	}
 }
 

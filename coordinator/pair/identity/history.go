@@ -40,7 +40,8 @@ type Machine struct {
 	Installation string `json:"id,omitempty"`
 }
 
-// Holder is a machine that has had a copy of the VM's disks.
+// Holder is a machine that has had a copy of the VM's disks. A history keeps the last epoch of each
+// holder in addition to its newest maxEpochs epochs.
 type Holder struct {
 	Machine
 	// Epoch is the last epoch in which the machine had the disks. It is "" in a stored history
@@ -54,7 +55,9 @@ type Holder struct {
 type History struct {
 	VM     string  `json:"vm,omitempty"`     // the VM's ID, if it was known
 	Epochs []Epoch `json:"epochs,omitempty"` // oldest first
-	// epochs of other histories that a person has overruled
+	// Dropped are epochs of other histories that a person has overruled, or that a yield has made
+	// void (yield.go). Disks with such an epoch may get a copy, but their images are kept unless
+	// GivenUp has the epoch too.
 	Dropped []Epoch `json:"dropped,omitempty"`
 	// GivenUp are the dropped epochs whose disks a person has explicitly given up (colod disk
 	// choose), so that these disks may be overwritten.
@@ -94,8 +97,15 @@ func (h *History) descendsFrom(e Epoch) bool {
 	return e != "" && (slices.Contains(h.Epochs, e) || slices.ContainsFunc(h.Holders, func(o Holder) bool { return o.Epoch == e }))
 }
 
-// contains reports whether the epoch e is known to be an ancestor, or was overruled by a person.
+// contains reports whether the epoch e is known to be an ancestor, or was dropped by a person's
+// decision or by a yield.
 func (h *History) contains(e Epoch) bool { return h.descendsFrom(e) || slices.Contains(h.Dropped, e) }
+
+// IsHeadOnlyOn reports whether host has written the disks since it last shared them with another
+// host, as far as the history knows.
+func (h *History) IsHeadOnlyOn(host string) bool {
+	return h.Head() != "" && !slices.ContainsFunc(h.Holders, func(o Holder) bool { return o.Name != host && o.Epoch == h.Head() })
+}
 
 func (h *History) isOfSameVM(o *History) bool { return h.VM == o.VM || h.VM == "" || o.VM == "" }
 

@@ -69,7 +69,7 @@ func (p *player) erase(host string, named []api.KeptImage) {
 	elsewhere := p.locate(other(host))
 	for marker, places := range p.locate(host) {
 		isNamed := func(path string) bool {
-			return slices.ContainsFunc(named, func(k api.KeptImage) bool { return isSameFile(path, k.Path) })
+			return slices.ContainsFunc(named, func(k api.KeptImage) bool { return isSameFile(path, k.Path) || isSameFile(filepath.Dir(path), k.Path) })
 		}
 		if slices.ContainsFunc(places, isNamed) && !slices.ContainsFunc(elsewhere[marker], isCopy) {
 			saved = append(saved, marker)

@@ -29,6 +29,8 @@ func TestKnownLosses(t *testing.T) {
 		"id-unreadable":   {Steps: "write; cut w; cut b; await a claiming; shutdown a; cut all; damage b installation.id unreadable; on w; on b; start b; write; on a"},
 		"site-emptied":    {Steps: "add a; reboot a; await a protected; write; cut b; await a solo; cut a; damage a site empty; on a; write"},
 		"wrong-repair":    {Steps: "write; rot primary; repair a; write; migrate a; await a protected"},
+		"removed-newest":  {Steps: "write; backup w; cut b; write; cut a; restore w; on b; start b; write; write; cut b; on a; replace b; write"},
+		"removed-twice":   {Steps: "write; snapshot a; write; rollback a; cut b; replace b; cut a; replace a"},
 		"removed-host":    {Steps: "write; rot primary; cut b; replace b; on b; repair a; await a protected; write; cut b; replace b"},
 		"damaged-start":   {Expect: Current, Steps: situations["damage-found"] + "; shutdown a; await b stopped; start b"},
 	})

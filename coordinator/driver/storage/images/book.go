@@ -107,6 +107,8 @@ type Book struct {
 	// shutDown says that the VM was shut down since a QEMU last opened the images.
 	shutDown atomic.Bool
 	kept     keptList
+	isNewest bool // see NoteNewest
+	isUnread bool // OpenInventory has found a damaged note
 
 	mu       sync.Mutex
 	note     note

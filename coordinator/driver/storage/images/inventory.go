@@ -48,8 +48,12 @@ func (b *Book) describeItem(kind string, index int, path, why string) api.KeptIm
 	return item
 }
 
-// listInPlace returns the images at the disks' own paths that differ from another host's, or that
-// an interrupted copy has left.
+// NoteNewest registers that the VM may last have run on the images here without a secondary. It is
+// for a book of [OpenInventory]. While the host is in its site, the VM's status tells that.
+func (b *Book) NoteNewest() { b.isNewest = true }
+
+// listInPlace returns the images at the disks' own paths that differ from another host's, that have
+// the VM's newest writes alone, or that an interrupted copy has left.
 func (b *Book) listInPlace() (all []api.KeptImage) {
 	b.mu.Lock()
 	records, inUse := slices.Clone(b.note.Files), b.inUse
@@ -57,7 +61,9 @@ func (b *Book) listInPlace() (all []api.KeptImage) {
 	differs := b.kept.differs.Load()
 	for i, r := range records[:min(len(records), len(b.Layout.Disks))] {
 		switch d := &b.Layout.Disks[i]; {
-		case d.Kind != disk.Replicated, !r.Partial && !differs, !r.MayBe(statFile(d.Path)):
+		case d.Kind != disk.Replicated, !r.Partial && !differs && !b.isNewest, !r.MayBe(statFile(d.Path)):
+		case !r.Partial && !differs:
+			all = append(all, b.describeItem(api.KeptNewest, i, d.Path, "it may have writes from a time without a secondary, which other hosts lack"))
 		case !r.Partial:
 			all = append(all, b.describeItem(api.KeptDiffering, i, d.Path, "it differs from another host's image, and colod cannot tell which of the two is damaged"))
 		case !inUse && !d.IsEmpty():
@@ -78,6 +84,28 @@ func (b *Book) listSnapshots() (all []api.KeptImage) {
 		for i, path := range files {
 			all = append(all, b.describeItem(api.KeptSnapshot, s.Parts()[i].Disk, path, "no other host is known to have snapshot "+s.Name))
 		}
+	}
+	return all
+}
+
+// ListSnapshotPlaces returns the directories that have images of snapshots. The inventory leaves a
+// snapshot out if another host has had it, its description is damaged, or its disk was removed.
+// That is not enough for a host that is to be erased, because the other host may have been erased
+// before. It is for a book of [OpenInventory].
+func (b *Book) ListSnapshotPlaces() (all []api.KeptImage) {
+	for _, r := range slices.Concat(b.note.Files, b.note.Removed) {
+		dir := b.Layout.SavedPlace(&disk.Disk{Path: r.Path, Device: r.isDevice()})
+		files, err := os.ReadDir(dir)
+		isUnreadable := err != nil && !errors.Is(err, fs.ErrNotExist) // a disk without snapshots has no such directory
+		hasImage := slices.ContainsFunc(files, func(f fs.DirEntry) bool { return filepath.Ext(f.Name()) != ".json" })
+		if (hasImage || isUnreadable) && !slices.ContainsFunc(all, func(k api.KeptImage) bool { return k.Path == dir }) {
+			all = append(all, api.KeptImage{Kind: api.KeptSnapshot, Host: b.Host, Disk: r.Disk, Path: dir, Image: r.Path,
+				Reason: "the other hosts may lack some of these snapshots, so compare them with the files there"})
+		}
+	}
+	if b.isUnread {
+		all = append(all, api.KeptImage{Kind: api.KeptSnapshot, Host: b.Host, Path: b.Layout.Dir,
+			Reason: "the record of the VM's images there cannot be read, so this list lacks those images and the snapshots beside them"})
 	}
 	return all
 }
@@ -117,8 +145,8 @@ func isOnShare(mounts, path string) bool {
 // has no disks, it gets those of the records.
 func OpenInventory(l *disk.Layout, host string) *Book {
 	b := &Book{Layout: l, Host: host}
-	if statefile.Read(locateNote(l), noteKind, &b.note) != nil {
-		b.note = note{}
+	if err := statefile.Read(locateNote(l), noteKind, &b.note); err != nil {
+		b.note, b.isUnread = note{}, !errors.Is(err, fs.ErrNotExist)
 	}
 	if len(l.Disks) == 0 {
 		for _, r := range b.note.Files {

@@ -10,6 +10,7 @@ import (
 
 	"colod/cmd/internal/admin/renewal"
 	"colod/cmd/internal/admin/setup"
+	"colod/coordinator/api"
 	"colod/coordinator/client"
 	"colod/coordinator/config"
 	"colod/coordinator/driver/storage"
@@ -58,6 +59,7 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	inventory := storage.ListHostInventory(cfg)
 	left, err := setup.CleanStateDir(cfg.StateDir)
 	if err != nil {
+		w.printInventory(inventory) // the notes from which it was made may be gone
 		return err
 	}
 	if w.PrintJSON != nil {
@@ -71,15 +73,19 @@ func (w *Wizard) undoHost(ctx context.Context) error {
 	if len(left) > 0 {
 		w.printf("These files were not written by setup, and stay: %s", strings.Join(left, ", "))
 	}
-	for _, item := range inventory {
-		w.printf("Save %s before you erase this host, if you need it: %s.", item.Path, item.Reason)
-	}
+	w.printInventory(inventory)
 	if dir, err := w.findCADir(); err == nil {
 		if there, _ := fileExists(dir); there {
 			w.printf("The authorities are still in %s. When no other host uses them: rm -r %[1]s", dir)
 		}
 	}
 	return nil
+}
+
+func (w *Wizard) printInventory(inventory []api.KeptImage) {
+	for _, item := range inventory {
+		w.printf("Save %s before you erase this host, if you need it: %s.", item.Path, item.Reason)
+	}
 }
 
 // checkUnneeded returns an error while the host has VMs, and says how to get rid of them.
