@@ -35,13 +35,14 @@ type Config struct {
 	// how long a secondary that was found at colod's start waits for the primary, and how long the
 	// start of a VM waits for the other hosts; default 2 s
 	AdoptWait time.Duration
-	// how long the next synchronisation waits after the loss of a secondary, and at most after a
-	// takeover; default 500 ms
+	// how long the next synchronisation waits after the loss of a secondary, and after a takeover
+	// for hosts that are not ready; default 500 ms
 	SettleWait time.Duration
 	// how long a secondary that no longer receives the VM's state waits for a message from the
 	// primary, default 500 ms
 	SuspectWait time.Duration
-	// how long the steps of a planned change of roles may take each, default 5 s
+	// how long the steps of a planned change of roles may take each, and how long a new primary's
+	// host waits for the former primary to end; default 5 s
 	SwitchWait time.Duration
 	// how long a stopping colod waits for a witness that does not answer, default 3 s
 	QuitWait time.Duration

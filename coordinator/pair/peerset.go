@@ -201,6 +201,15 @@ func (ps *peerSet) findNewerPrimary() string {
 	return ""
 }
 
+// isAnyEndingQEMU reports whether a connected host has not yet got rid of its copy of the VM. Only
+// the host of an unprotected primary may ask, because every other copy then has to end.
+func (ps *peerSet) isAnyEndingQEMU() bool {
+	return slices.ContainsFunc(ps.order, func(name string) bool {
+		s := ps.lastStatus(name)
+		return s != nil && (s.HasQEMU || s.State == Fenced)
+	})
+}
+
 // findHostWithQEMU returns a connected host that has a QEMU for the VM, or "".
 func (ps *peerSet) findHostWithQEMU() string {
 	for _, name := range ps.order {

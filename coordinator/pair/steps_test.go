@@ -315,3 +315,17 @@ func TestCrashWithoutWitness(t *testing.T) {
 		t.Errorf("the primary is %v after %d reboots", a.State(), len(a.crash.reboots))
 	}
 }
+
+// TestChoiceWaitsForTheFormerPrimary: its QEMU takes seconds to end, as one with much memory does,
+// and a third host is ready all the time.
+func TestChoiceWaitsForTheFormerPrimary(t *testing.T) {
+	for _, slow := range []string{"EndQEMU", "Mute"} {
+		for then, secondary := range map[string]string{"go a; settle; pass 200ms": "a", "pass 2500ms": "c"} {
+			s := newStory(t)
+			s.tell("nodes 3; protected; hold a " + slow + "; event a Ask Op=switchover; settle; pass 3s; " + then)
+			if r := s.host("b").m.Record(); r.Primary != "b" || r.Secondary != secondary {
+				t.Errorf("slow %s, then %q: %s; want the secondary on %s", slow, then, r, secondary)
+			}
+		}
+	}
+}

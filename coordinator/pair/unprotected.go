@@ -118,9 +118,14 @@ func (m *Machine) protectAgain() {
 }
 
 // awaitsFormerPrimary reports whether a host may still be ending its QEMU after a takeover. A
-// choice without that host would fail, or would take a host to which all disks must be copied.
+// choice without that host would fail, or would take a host to which all disks must be copied. A
+// host that reports such a QEMU gets more time, because freeing much memory takes seconds.
 func (m *Machine) awaitsFormerPrimary() bool {
-	return m.promoting.how == TakeOver && m.clock.now-m.unprotectedAt < m.cfg.SettleWait && !m.choice.areAllReady()
+	limit := m.cfg.SettleWait
+	if m.peers.isAnyEndingQEMU() {
+		limit = m.cfg.SwitchWait
+	}
+	return m.promoting.how == TakeOver && m.clock.now-m.unprotectedAt < limit && !m.choice.areAllReady()
 }
 
 // autoProtects reports whether the VM is to be protected without being asked.
