@@ -2,6 +2,7 @@
 # Sets colod_cpus: the CPU model of each VM for which colod_pairs names no vm.cpu. A VM that no host has yet gets the best model
 # and the flags against speculation attacks that its hosts share, as with colod create. A comment in the hosts' files remembers
 # the choice, and a VM in service without that comment keeps qemu64. screens.yml has read the names in those files.
+# Under ansible-core 2.19 a list's method count finds nothing in what a filter has returned, so filters do the counting.
 - name: Read which CPU models the role has chosen
   ansible.builtin.command:
     argv: [grep, -oP, '^# The role has chosen the CPU of \K\S+ \S+$', /etc/colod/colod.yaml]
@@ -36,7 +37,7 @@
       {%-     set shared = {'guest_cpus': [], 'guest_cpu_flags': []} -%}
       {%-     for key, counted in [('guest_cpus', offers), ('guest_cpu_flags', carriers)] if offers -%}
       {%-       set all = counted | map(attribute=key) | flatten -%}
-      {%-       for name in offers[0][key] if all.count(name) == counted | length -%}
+      {%-       for name in offers[0][key] if all | select('equalto', name) | list | length == counted | length -%}
       {%-         set _ = shared[key].append(name) -%}
       {%-       endfor -%}
       {%-     endfor -%}
