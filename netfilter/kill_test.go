@@ -116,12 +116,22 @@ func TestKilledAnywhere(t *testing.T) {
 				must.OK(t, errors.Join(nl.LinkSetTxQLen(tap, 123), nl.LinkSetAlias(tap, "of guest1")))
 			}
 			before := snapshot(t, s)
+			// An emulated machine takes many times as long, so the kills are spread by its speed.
+			began := time.Now()
+			s.host.Must(func() error {
+				p, err := netfilter.Open(s.config)
+				if err != nil {
+					return err
+				}
+				return p.Remove()
+			})
+			span := max(30*time.Millisecond, time.Since(began))
 			cleaned, opened := 0, 0
 			for round := range uint64(40) {
 				rng := rand.New(rand.NewPCG(round, 1))
 				for range 1 + rng.IntN(3) {
 					kill := s.start(t, childTask{Config: s.config, Seed: round}, "started")
-					time.Sleep(time.Duration(rng.IntN(30_000)) * time.Microsecond)
+					time.Sleep(time.Duration(rng.Int64N(int64(span))))
 					kill()
 				}
 				if round%2 == 0 {

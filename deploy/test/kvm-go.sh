@@ -22,7 +22,7 @@ guest=$(compgen -G "$(guest_cache)" | sort -V | tail -n 1)
 files=$HOSTS_DIR/shared/go
 mkdir -p "$files/tests"
 cp "$guest/vmlinuz" "$guest/base.cpio" "$files/"
-(cd "$here/../.." && cp -r --parents docs/reference deploy/udev "$files/") # which tests of netfilter read
+(cd "$here/../.." && cp -r --parents docs/dev deploy/udev "$files/") # which tests of netfilter read
 cp "${binary%/*}"/{qmp,netfilter,firewall,flooded}.test "$files/tests/"
 if [[ -z $HOSTS_KVM ]]; then
 	on() { env "${@:2}"; }
