@@ -8,7 +8,7 @@
 #   extlinux, systemd-boot  the same with these boot loaders
 #   installed               the disk that Debian 12's installer has written, by colod protect
 #   domain                  that disk as a running domain of libvirt, by colod protect
-#   headless                bios, restarted without a screen as the fallback dropped-mappings advises
+#   headless                bios, restarted without a screen and without a display device
 #   kernel                  bios, only as far as the kernel's first line. This one runs only if it is named
 #
 # KEEP=DIR keeps the logs, and COLOD_DEB=PATH is taken instead of a package of BINARY.
@@ -133,9 +133,9 @@ for name; do
 	systemd-boot) create_vm systemd-boot; check_cloud uefi ;;
 	headless)
 		create_vm cloud
-		passes a 'colod set web1 grace=0s; colod set web1 screen=false machine=pc,smm=off --restart'
+		passes a 'colod set web1 grace=0s; colod set web1 screen=false vm.args=[-device,virtio-rng-pci] machine=pc,smm=off --restart'
 		check_cloud bios
-		guest '! grep -qx 0x030000 /sys/bus/pci/devices/*/class' || die "the VM has a display device"
+		guest '! grep -q ^0x03 /sys/bus/pci/devices/*/class' || die "the VM has a display device"
 		;;
 	installed)
 		take_installed_disk "$home/web1.qcow2"

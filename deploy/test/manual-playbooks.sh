@@ -56,6 +56,12 @@ cd "$HOSTS_DIR/elsewhere"
 cp -r ../ansible/inventories .
 cp "$(COLOD_DEB='' hosts_deb 1.0.1)" colod.deb
 typed here collection "$in_controller; s|https://HOST/colod.git|file://$top|" >/dev/null
+step "a trial by the collection"
+mkdir guest
+ln "$HOSTS_DIR/vmlinuz" "$HOSTS_DIR/initrd.img" guest/
+controller ansible-playbook -i inventories/mine colod.colod.site -e colod_deb=colod.deb -e colod_trial=true -e colod_trial_guest=guest \
+	>"$HOSTS_DIR/play.log" || die "the trial: $(tail -n 60 "$HOSTS_DIR/play.log")"
+on a sh -c 'cat /root/colod-trial-*.txt'
 cd /
 for n in a b; do on "$n" dpkg-query -W colod | grep 1.0.1 || die "$n was not upgraded"; done
 await web1
