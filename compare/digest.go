@@ -16,6 +16,9 @@ const posMask = 1<<48 - 1
 // datagram index, and the length. A flow number is never sent for two flows in a session. A session
 // is one period of protection (proxy.Session). Digests travel only inside TLS, and each session has
 // its own key.
+//
+// The 128-bit tag was faster than any hash that was measured. A digest does not show where the
+// bytes differ, so a report fetches the bytes afterwards.
 type digester struct {
 	aead  cipher.AEAD     // AES-128-GCM with the session's key
 	nonce [12]byte        // scratch space for sum

@@ -191,6 +191,8 @@ func (e *Engine) computeDue(k evidence, f *Frame, since, lasts int64) int64 {
 
 // findStall returns when evidence that began at since started to cost the VM time: no output has
 // found its twin from then on. So evidencePassed never ends a wait before the timeout.
+// Ending the wait in that case was rejected, because a later match shows that the VM is working, so
+// the wait costs it nothing.
 func (e *Engine) findStall(since int64) int64 {
 	if since == 0 || e.hasty {
 		return since

@@ -17,6 +17,12 @@
 //
 // A [Detour] takes the frames other than TCP out of the way to the tap, in any mode.
 //
+// A queue that gives the VM one request at a time (rejected in docs/decisions/README.md) would
+// belong between the uplink and the tap, in StealBoth. Mirroring begins at the tap, so a held
+// request is in neither copy and is not acknowledged, and the rules for input and output could
+// stay. But held requests would be lost with the primary's host, and the VM would get no input
+// while colod is down.
+//
 // The one invariant: a frame of the VM never gets past a closed hook, whoever dies. The filters are
 // the kernel's and outlive the process; there is no address and no IPv6 on the devices, so that the
 // host sends nothing on them either; devices are up only while filters are on them.

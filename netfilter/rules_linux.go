@@ -121,6 +121,8 @@ func action(v verdict, target uint32) *tc.Action {
 }
 
 // rules is a route netlink socket for tc. Its caller serialises.
+// It uses go-tc in place of vishvananda/netlink, because go-tc passes on the kernel's own error
+// text.
 type rules struct {
 	tc    *tc.Tc
 	forms []form

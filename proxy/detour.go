@@ -24,6 +24,9 @@ import (
 // From Hold (primary.go), which begins a checkpoint, until QEMU's STOP event, they wait in the
 // detour's socket. Hold completes when the VM has the datagrams that were forwarded before. Both
 // copies then get the waiting datagrams after the checkpoint.
+//
+// A datagram can still be lost if the VM takes its input over 200 ms late or has no receive buffer
+// left, or at the end of the first copy.
 
 // Detour is the interface of *netfilter.Detour.
 type Detour interface {

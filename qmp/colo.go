@@ -59,6 +59,9 @@ func (v *QEMU) PrepareSecondaryAt(ctx context.Context, uri string) error {
 // setColoCapabilities turns x-colo on. QEMU 11 refuses x-colo without return-path; 7.2, 10.0 and
 // 10.2 fail with return-path (their source reads COLO's messages as return path messages). So the
 // refusal decides, not the version.
+//
+// Try any further capability with a VM that checks its memory, because a capability that does not
+// fit COLO fails only at a takeover.
 func (v *QEMU) setColoCapabilities(ctx context.Context) error {
 	err := v.setCapabilities(ctx, true, false)
 	if IsRefusedWith(err, "return-path") {
@@ -253,6 +256,11 @@ func (v *QEMU) leaveColo() error {
 // and RESUME of both sides report its progress; the primary's RESUME means that it is done. QEMU
 // swallows a trigger sent while a checkpoint is under way: send one at a time, and again after
 // RESUME if anything came up since.
+//
+// Do not pause the secondary between checkpoints, because a takeover could hang. QEMU's stop
+// releases the main lock while it waits for the vCPUs. If a whole checkpoint passes meanwhile, they
+// run again, and the main loop waits until the next checkpoint. With KVM, QEMU 7.2 also crashes
+// when it loads a checkpoint into a paused VM.
 func (v *QEMU) TriggerCheckpoint(ctx context.Context) error {
 	if err := v.mon.Run(ctx, triggerCommand, triggerArgs, nil); err != nil {
 		return fmt.Errorf("trigger checkpoint: %w", err)

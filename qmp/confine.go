@@ -104,6 +104,7 @@ func (c *QEMUConfig) reachOf(s *sandbox.Spec, option, arg string) {
 			s.Read = append(s.Read, allowed...)
 		}
 	}
+	// io_uring bypasses the filter of system calls, so QEMU gets it only if its arguments ask.
 	s.IOUring = s.IOUring || strings.Contains(rest, "io_uring")
 	inet := networkWords().MatchString(rest)
 	switch option {

@@ -10,6 +10,9 @@ import (
 // while a command hangs on the main monitor. An out-of-band command runs in QEMU's monitor thread,
 // so it does not need QEMU's main loop. The state stream is the migration connection to the other
 // copy.
+//
+// Proxmox VE's QEMU takes no out-of-band commands. When it is blocked, colod can free it only by
+// closing its connections.
 
 // Yank breaks QEMU's state stream out of band, which works even while the main loop hangs reading
 // from a peer that froze. It goes over the second monitor, or, where that is gone or was never

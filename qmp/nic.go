@@ -62,6 +62,7 @@ func (c *QEMUConfig) nicArgs(i int, n NIC, place string) []string {
 	//
 	// guest_announce=off: with it, loading state frees a timer that the device's reset then uses
 	// (QEMU 7.2, virtio-net), so a VM that reboots after a checkpoint or a takeover ends its QEMU.
+	// colod announces the VM's addresses itself.
 	if n.Model == "e1000e" {
 		return []string{"-netdev", tapOption(i, n), "-device", fmt.Sprintf("e1000e,id=nic%d,netdev=net%d,mac=%s,romfile=", i, i, n.MAC) + place}
 	}

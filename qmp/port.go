@@ -30,6 +30,12 @@ const (
 // kernel hangs in the next write to it. The state of a packed queue is in the checkpoint as a
 // whole. Linux uses packed queues since 5.0.
 //
+// QEMU has this fault before 11.1. SCSI controllers get packed queues too. Network cards and
+// virtio-blk disks keep ordinary queues, because packed ones would change the hardware of existing
+// VMs. Package qemucheck also resets the secondary after a reboot, or when a device is broken. A
+// reset in every checkpoint was rejected: it must come before the state, so the VM would boot on
+// the secondary if the primary were lost in that checkpoint.
+//
 // use-disabled-flag=off is there for the reason that [QEMUConfig.NICArgs] gives.
 func AgentArgs(path string) []string { return formatAgentArgs(path, "packed=on") }
 

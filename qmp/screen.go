@@ -10,6 +10,9 @@ import (
 
 // This file gives a VM a screen that VNC viewers can reach, and chooses its display device. The
 // device matters because some devices slow the secondary down at each load of a checkpoint.
+//
+// A new VM has a screen, because Debian's GRUB hangs under BIOS without one. smm=off lets it boot
+// too, but only a screen shows a boot that hangs.
 
 // displays are QEMU's devices with a screen.
 var displays = lazyre.New(`^(VGA|.*-vga|.*-vga-.*|virtio-gpu.*|ramfb|bochs-display|ati-vga|qxl)$`)

@@ -23,7 +23,11 @@ const maxLine = 16 << 20
 
 // transport is the QMP wire: one JSON object per line each way, replies matched to commands by id
 // (QEMU docs/interop/qmp-spec). One goroutine reads for the whole life of the connection and waits
-// for nobody. docs/decisions/README.md says why this is not taken from a library.
+// for nobody.
+//
+// go-qemu's monitor is not used, because an event can overwrite a reply there, and replies are
+// matched only by order. It also lacks the out-of-band commands that free a blocked QEMU. A filter
+// in front of it would itself be a whole transport.
 type transport struct {
 	conn    net.Conn
 	version Version

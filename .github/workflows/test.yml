@@ -1,4 +1,4 @@
-# make test for each push. On request, the units of make test-full or the benchmark. Each runs in a new Debian 12.
+# make test for each pull request and each push to main. On request, the units of make test-full or the benchmark. Each runs in a new Debian 12.
 name: test
 on:
   push: {branches: [main]}

@@ -1,6 +1,7 @@
 // Package chardev is a drop-in for QEMU's colo-compare object: it takes the frames of both copies
 // of a VM from two stream sockets in QEMU's framing, releases the primary's to a third, and reports
-// divergences on a fourth.
+// divergences on a fourth. Unlike colo-compare, it also compares IPv6, ARP, ICMP, flags and
+// options. It keeps the order of the frames, and drops none silently.
 //
 // It runs compare.Describer and compare.Engine in one process, on one thread with one poll loop.
 // Framing (QEMU's net/filter-mirror and net/colo-compare): the frame's length, 4 bytes, big endian;

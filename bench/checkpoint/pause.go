@@ -1,5 +1,6 @@
 // Package checkpoint measures how long checkpoints pause a busy VM, and how much of that time is
-// QEMU's own. It runs colod's relays without the daemons.
+// QEMU's own. It runs colod's relays without the daemons, so a pause lasts for the whole
+// checkpoint. QEMU bounds that time, because it writes the changed memory as one stream.
 package checkpoint
 
 import (
@@ -31,13 +32,15 @@ var Pause = rig.Benchmark{
 }
 
 const (
+	// At 10 Gbit/s, comparing pages often takes longer than sending them.
 	wireRate   = "1gbit"
 	running    = 250 * time.Millisecond // from one checkpoint to the next request
 	stopMedian = "stop time, median"
 )
 
 // wantedPause is the longest acceptable pause in ms for each work, which is a load that keeps the
-// VM busy (guest.Works).
+// VM busy (guest.Works). The databases change few bytes in many pages, so sending differences
+// shortens their checkpoints, whereas sort fills new memory that only partly compresses.
 var wantedPause = map[string]float64{"sort": 40, "redis": 12, "pgbench": 8}
 
 func listWorks() (all []guest.Work) {

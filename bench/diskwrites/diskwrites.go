@@ -1,4 +1,8 @@
 // Package diskwrites measures what protection costs a VM that has large disks and writes to them.
+//
+// One sync on each host and the secondary's main loop bound the synced writes, and the processors
+// bound the bulk writes. Even direct I/O ends in the machine's page cache, because the hosts' file
+// systems are on loop devices.
 package diskwrites
 
 import (

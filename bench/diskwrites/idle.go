@@ -15,7 +15,8 @@ import (
 )
 
 // This file measures what an idle VM makes its hosts write. A system is this tree's colod or an
-// earlier release (diskwrites.go).
+// earlier release (diskwrites.go). The writes are those of the lease, which each host renews with a
+// sync.
 
 // measureIdleWrites records the figures of the host that has more of each.
 func (r *runner) measureIdleWrites(t *rig.TB, system string) {

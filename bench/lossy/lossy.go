@@ -1,6 +1,10 @@
 // Package lossy measures what protection costs on a line that loses, reorders and duplicates
 // packets. The line is the emulated link between the client and a VM that is a router
 // (deploy/lab/line).
+//
+// Under loss, a connection's rate follows its round trip, which the comparison lengthens by the
+// secondary's delay. A short round has only about ten losses, so repeat a low figure with
+// -each 10s.
 package lossy
 
 import (

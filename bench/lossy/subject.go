@@ -84,6 +84,7 @@ func (s subject) sampleForwarder(t *rig.TB, askers, queries int) values {
 	unanswered, err := transfer.AskForwarder(t.Context(), s.Lab, askers, queries)
 	t.Must(err)
 	hundreds := float64(askers*queries) / 100
+	// A lost query counts in the time per query with the resolver's timeout of 5 s.
 	v := values{QueryTime: time.Since(began).Seconds() * 1000 / float64(queries), Unanswered: float64(unanswered) / hundreds}
 	if s.system != native {
 		v[QueryCheckpoints] = countCheckpoints() / hundreds

@@ -14,6 +14,9 @@ import (
 // This file replicates the lab's unformatted disks for QEMU's own COLO, with the graph of QEMU's
 // docs/block-replication.txt. Both hosts of a lab without daemons begin with equal images, and the
 // VM does not write them before COLO runs. So they need no mirror.
+//
+// This replication does less work than colod's: it has no activity log and no TLS, and it never
+// syncs its overlays.
 
 // portDisks is that of the secondary's NBD server.
 const portDisks = 9006

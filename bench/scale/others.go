@@ -22,7 +22,7 @@ func adoptOrphans() error {
 }
 
 // watchOthers returns a function that reports how many processors other programs have used since
-// the call, on average.
+// the call, on average. It cannot see programs outside the benchmark's own container or VM.
 func watchOthers() (finish func() float64) {
 	const ticksPerSecond = 100 // USER_HZ
 	read := func() map[int]usage { return dropDescendants(readTicks(), os.Getpid()) }

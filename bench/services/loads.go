@@ -32,6 +32,8 @@ type load struct {
 	datagrams bool
 }
 
+// loads are all that the benchmark runs. The number of failed SIP calls follows the machine's load,
+// because sipp gives up after slow responses.
 var loads = []load{
 	{name: "https-new", title: "HTTPS, 4 clients, a connection per request", clients: 4},
 	{name: "https-kept", title: "HTTPS, 4 connections that are kept", clients: 4},

@@ -405,6 +405,9 @@ func (d *Driver) act(a pair.Action) {
 				if !d.workers.qemu.await(freed.saved) {
 					return
 				}
+				// Overlays that cannot be synced usually make QEMU die when it commits them. The
+				// output then waits until QEMU has left COLO, so that this host can still yield
+				// (yield.go).
 				mustAwaitQEMU = !freed.isSaved
 			}
 			if mustAwaitQEMU {

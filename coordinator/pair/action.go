@@ -203,6 +203,9 @@ type (
 
 // How is the way in which a host becomes the unprotected primary. It decides what the data path
 // does with the output that it holds.
+//
+// With TakeOver, a datagram arrives twice if the former primary has released it, and has failed
+// before this host learned of the release. TCP hides such repetitions.
 type How uint8
 
 // The ways to become the unprotected primary.

@@ -47,6 +47,9 @@ func (n namesakes) refuseIfReplaced(a Ask) bool {
 
 // pollProtected makes a protected primary read the ownership record periodically. Nothing else
 // would show the primary that a namesake runs the VM too.
+//
+// A system backup of the secondary's host that reaches no primary looks like the heir after a power
+// cut, and may win the record. The real primary then ends its own QEMU at this read.
 func (n namesakes) pollProtected() {
 	m := n.m
 	// Without a report, this host has no identity by which a namesake could be told from it.

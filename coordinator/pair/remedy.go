@@ -36,7 +36,9 @@ import (
 // remedy takes the two steps that a protected primary chooses because a part of a host is faulty or
 // slow: it gives its secondary up, or it lets that secondary take over. It takes each step only
 // when it knows that the VM can serve clients afterwards, because a slow VM is better than an
-// unreachable one. docs/dev/arbitration.md lists these steps.
+// unreachable one. So it gives the secondary up only when it has won the record alone, or has a
+// waiver. It leaves the VM to the secondary only if that host can read the record within
+// SwitchWait, 5 s by default.
 type remedy struct {
 	m *Machine
 	remedyState

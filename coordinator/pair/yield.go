@@ -8,7 +8,11 @@ import (
 // While the ownership record names two hosts, the disks of both hold every write that clients saw
 // confirmed. That stays true after one host has won the record, until output leaves that host. So a
 // winner that cannot launch QEMU, and has released no output, yields: it writes the other host into
-// the record as the primary.
+// the record as the primary. A restarted colod cannot know whether output was released, and so
+// keeps the record.
+//
+// The winner's images may have writes that no client has seen, and that the other host lacks. So
+// the next copy to the winner keeps those images instead of overwriting them.
 //
 // A claim is the attempt to win the record (claiming.go), and the winner launches QEMU in the state
 // Promoting (promoting.go). The record's generation grows by one with each write.

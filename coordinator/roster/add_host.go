@@ -18,7 +18,7 @@ import (
 
 // This file is the daemon's part of colod host add. That command makes a host a member of the site.
 // A member "joins" each VM: it writes its own entry of the VM into the description, and so becomes
-// one of the VM's hosts. See "Members" in docs/dev/site.md.
+// one of the VM's hosts.
 //
 // The description is the data that all hosts of the site share, and an entry is a VM's
 // configuration. A spare is a host that runs secondaries of VMs which do not list it.

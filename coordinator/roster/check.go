@@ -20,7 +20,7 @@ import (
 
 // This file tries a change on this host before it is made, so that a mistake is refused while the
 // VM still runs. Package preflight has the checks themselves, which include the start of a trial
-// QEMU. See "The trial" in docs/dev/site.md.
+// QEMU.
 //
 // The description is the data that all hosts of the site share, and an entry is a VM's
 // configuration. Pending settings wait for the VM's next start. A spare is a host that serves a VM

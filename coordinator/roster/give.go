@@ -17,7 +17,7 @@ import (
 
 // This file adds a new VM to the site. The host on which the command runs "gives" the other hosts
 // their entries, by writing those into the description. It writes its own entry last, when it has
-// the VM's images. See "A new VM" in docs/dev/site.md.
+// the VM's images.
 //
 // The description is the data that all hosts of the site share, and an entry is a VM's
 // configuration.

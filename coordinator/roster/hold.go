@@ -10,8 +10,8 @@ import (
 )
 
 // This file holds a VM's start back until this host knows the VM's present settings, because the
-// host's copy of the description may be lost or old. See "A copy that is lost or old" in
-// docs/dev/site.md.
+// host's copy of the description may be lost or old. A host cannot tell that its copy is old. A
+// running VM and a takeover never wait for the description.
 //
 // The description is the data that all hosts of the site share. Its settings override the host's
 // file, so a start without them could give the VM the wrong machine, or leave out a disk. The

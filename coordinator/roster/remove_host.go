@@ -16,7 +16,12 @@ import (
 
 // This file is the daemon's part of colod host remove. The command first moves the VMs' copies
 // away. The daemon moves nothing: it only marks the host as removed, if no VM depends on it. It
-// neither ends a primary nor deletes an image for that. See "A removed host" in docs/dev/site.md.
+// neither ends a primary nor deletes an image for that.
+//
+// The host may get a copy of a VM between the check and the mark, which is safe because a removed
+// host keeps serving a primary, and keeps its links while a VM uses them. A removed host could
+// ignore the mark, because it holds the keys of the certificate authorities, so the command also
+// replaces those.
 //
 // In an ownership record, Ended says that the VM was shut down. A host "holds" a VM if it has the
 // VM's present disks: see listHeld.

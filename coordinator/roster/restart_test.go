@@ -29,7 +29,7 @@ import (
 	"colod/internal/vmid"
 )
 
-// These tests pin the refusals before a restart, and "The undo" of docs/dev/site.md.
+// These tests pin the refusals before a restart, and the undo of settings (undo.go).
 
 // loneHost is the daemon of a host that reaches no other one. It departs, so a
 // change of the description replaces no driver.

@@ -5,8 +5,7 @@
 //
 // A VM's entry comes from the host's file (colod.yaml), from the site's description, or from a
 // primary that needs this host as a spare. site.go exchanges and changes the description. reload.go
-// makes the drivers follow it, and spare.go serves the VMs of other hosts. docs/dev/site.md gives
-// the reasons.
+// makes the drivers follow it, and spare.go serves the VMs of other hosts.
 package roster
 
 import (

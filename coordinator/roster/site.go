@@ -20,8 +20,7 @@ import (
 )
 
 // This file keeps this host's copy of the site's description equal to those of the witness and the
-// other hosts. It also carries out the commands that change the description: see ChangeSite, and "A
-// change" in docs/dev/site.md.
+// other hosts. It also carries out the commands that change the description: see ChangeSite.
 //
 // The description is the data that all hosts of the site share (package site). Its settings
 // override each host's file. In an "exchange", two hosts merge their descriptions, and the receiver
@@ -267,8 +266,9 @@ func (r *Roster) Site(ctx context.Context) api.Site {
 }
 
 // ChangeSite carries out a request that changes the site. For a change of settings, the connected
-// hosts first try a draft. Then the witness confirms the change, and the hosts apply it. by is the
-// author, and atSocket says that the request has come over this host's unix socket.
+// hosts first try a draft. Then the witness confirms the change, and only then do the hosts store
+// and apply it. by is the author, and atSocket says that the request has come over this host's unix
+// socket.
 func (r *Roster) ChangeSite(ctx context.Context, q *api.SiteChange, by string, atSocket bool) (*api.SiteAnswer, error) {
 	switch {
 	case r.IsRemoved(r.cfg.Node) && q.RemoveHost != r.cfg.Node:

@@ -18,8 +18,7 @@ import (
 )
 
 // This file prepares the start of a stopped VM. Settings that change the VM's machine are pending
-// while it runs, because both copies must have the same machine. They take effect here. See
-// "Pending settings" in docs/dev/site.md.
+// while it runs, because both copies must have the same machine. They take effect here.
 //
 // Settings are values in the description, the data that all hosts of the site share. They override
 // the hosts' files. An entry is a VM's configuration with these settings.
@@ -31,8 +30,9 @@ import (
 // run the VM any more.
 
 // PrepareStart makes the pending settings of a stopped VM take effect on all connected hosts. Only
-// the host that is asked to start the VM does that, so no VM is started with settings that the
-// description has replaced. by is the author of the change.
+// the host that is asked to start the VM does that, because no other host can know whether a start
+// is under way. So no VM is started with settings that the description has replaced. by is the
+// author of the change.
 func (r *Roster) PrepareStart(ctx context.Context, name, by string) error {
 	if r.Driver(name) == nil {
 		return nil

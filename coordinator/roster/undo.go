@@ -28,7 +28,7 @@ import (
 // it last started on this host (statedir.WorkingMachine). Keys that the hosts have in common are
 // changed back in the site's description, so that the secondary gets the same machine. A failed
 // value that only this host's file decides is "held back": resolve replaces it by the working
-// value, on this host alone. See "The undo" in docs/dev/site.md.
+// value, on this host alone.
 //
 // The description is the data that all hosts of the site share, and its settings override their
 // files. An entry is a VM's configuration with these settings.

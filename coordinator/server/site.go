@@ -13,8 +13,8 @@ import (
 	"colod/coordinator/site"
 )
 
-// The site's description holds the settings that all hosts share (docs/dev/site.md). This file has
-// the routes by which clients read and change it, and the route by which another host exchanges it.
+// The site's description holds the settings that all hosts share (package site). This file has the
+// routes by which clients read and change it, and the route by which another host exchanges it.
 // Package roster makes the changes, and asks the other hosts.
 
 func (s *Server) site(w http.ResponseWriter, r *http.Request) {

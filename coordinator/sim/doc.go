@@ -12,8 +12,8 @@
 // once in n times while faults are on.
 //
 // One seed is one story. Everything that happens follows from the seed: what clients ask for, how
-// the copies differ, and which faults come when. After every step, the invariants of
-// docs/dev/architecture.md are checked:
+// the copies differ, and which faults come when. After every step, these invariants are
+// checked:
 //
 //   - output leaves a host without comparison only while the ownership record names that host as
 //     primary, and no secondary but one that has ended its copy and confirmed that it will not take

@@ -1,7 +1,11 @@
-// Package site is the description that all hosts of a site share. The description has the
-// settings, and what each host's file (colod.yaml) says. A setting is a value for one key that
-// overrides the files of all hosts, such as the value that colod set has given. A host runs its
-// file with the settings laid over it.
+// Package site is the description that all hosts of a site share. The description has the settings,
+// and what each host's file (colod.yaml) says. A setting is a value for one key that overrides the
+// files of all hosts, such as the value that colod set has given. A host runs its file with the
+// settings laid over it. So a command takes effect on all hosts, although the daemon never writes
+// colod.yaml.
+//
+// Any host of the site can write the description. So its marks guard against mistakes, and not
+// against a hostile host.
 //
 // A Description is a map that two hosts can merge in any order. A Keeper stores this host's copy,
 // and changes it through the witness. Host.Record writes a file into the description, Host.Apply
@@ -11,7 +15,7 @@
 // The VM name "" stands for the keys of the whole site, such as notify and backup. "A VM's entry"
 // is its configuration (config.Pair), while the type Entry is one value of the description.
 //
-// Only keeper.go, lost.go and state.go have I/O. docs/dev/site.md gives the reasons.
+// Only keeper.go, lost.go and state.go have I/O. docs/dev/formats.md has the stored layout.
 package site
 
 import (
@@ -135,7 +139,9 @@ func (d Description) ListHosts(vm string) []string {
 	})
 }
 
-// Merge returns the newer entry of each path. Any order of merges has the same result.
+// Merge returns the newer entry of each path. Any order of merges has the same result. So hosts,
+// and a witness that was emptied or restored, can catch up in any order, and a witness gains
+// nothing by serving an old description.
 func Merge(a, b Description) Description {
 	all := Description{}
 	maps.Copy(all, a)

@@ -14,7 +14,10 @@ import (
 
 // This file records a host's colod.yaml in the description, and finds out what was edited since the
 // last time. It compares three values of each key: what the file said last, what the file says now,
-// and the site's setting. "Files and settings" in docs/dev/site.md has the table of results.
+// and the site's setting.
+//
+// An edit counts if the key has no setting, or if the setting has the file's old or new value. If
+// the setting has another value, the edit is a conflict, and the host keeps the setting.
 //
 // The description is the data that all hosts of the site share. A setting is a value in it that
 // overrides the files of all hosts. A setting is "active" if it applies now, and "pending" if it

@@ -17,7 +17,7 @@ import (
 // file. A host that adds a VM "gives" each of the VM's hosts an entry, by writing it into the
 // description. Those hosts use a given entry as a new machine uses the entries of the host that it
 // replaces. Any host can write the description, so each host checks such an entry by the rules for
-// a spare. See "A new VM" in docs/dev/site.md.
+// a spare.
 //
 // The description is the data that all hosts of the site share. A spare is a host that runs
 // secondaries of VMs which do not list it.
@@ -35,8 +35,8 @@ import (
 
 // served is the kind served/HOST/VM. That host runs the VM by its entry in the description, so the
 // images at the entry's paths are the VM's. A host refuses a given entry whose images exist
-// already. This mark exempts a host that has lost its state_dir, and with it the knowledge that it
-// has run the VM.
+// already, because the entry would turn those files into the VM's disks. This mark exempts a host
+// that has lost its state_dir, and with it the knowledge that it has run the VM.
 const served = "served"
 
 // IsServed reports whether a host has run a VM by its entry in the description.

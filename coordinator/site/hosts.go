@@ -12,7 +12,8 @@ import (
 
 // This file has the members of the site. A member is a host that colod host add has asked to serve
 // every VM. It "joins" each VM that it accepts, by writing its own entry of that VM. All hosts then
-// list the member among the VM's hosts. See "Members" in docs/dev/site.md.
+// list the member among the VM's hosts. Because the member writes its entries itself, a member that
+// was off catches up without a command.
 //
 // Terms and names from other files:
 //   - The description is the data that all hosts of the site share. It maps paths of the form

@@ -11,7 +11,6 @@ import (
 )
 
 // This file stores each VM's identity, which tells the VM from other VMs that have had its name.
-// See "The identity of a VM" in docs/dev/site.md.
 //
 // The identities are part of the description, the data that all hosts of the site share. It maps
 // paths of the form KIND/OWNER/NAME to values, and a Change is a set of writes to it

@@ -14,7 +14,7 @@ import (
 
 // This file lets a host get a lost copy of the description back from the witness. The witness's
 // copy is sealed, and the keys that open it were in the lost file. So a second file has the keys
-// too. See "A copy that is lost or old" in docs/dev/site.md.
+// too.
 //
 // The description is the data that all hosts of the site share (description.go). "Sealed" means
 // encrypted, and "keys" are the secret keys for that. The witness's copy has one sealed part per

@@ -13,7 +13,7 @@ import (
 	"colod/internal/test/must"
 )
 
-// These tests pin the steps of docs/dev/site.md, one by one.
+// These tests pin the rules of the description, one by one.
 
 // putNote is an edit that writes one entry, which no other rule touches.
 func putNote(name string) Edit {

@@ -17,7 +17,11 @@ import (
 
 // shimSource is a small C library that lets an unmodified QEMU run COLO without KVM; its own
 // comment lists the bugs of QEMU's emulator TCG that it works around. It is preloaded by QEMU,
-// never with KVM.
+// never with KVM. QEMU must export its symbols, as the distributions' builds do (--enable-modules).
+//
+// An emulated secondary of QEMU 10 or 11 translates its code again after each checkpoint, so it
+// lags and lacks most new pages. The shim prevents that only for QEMU 7.2: to measure such a lag
+// there, remove the line of the shim that sets ram_address.
 //
 //go:embed shim/tcg-shim.c
 var shimSource []byte

@@ -233,6 +233,7 @@ func (l *Lab) namespaces() []string {
 //
 // All networks go through the switch, where a wire can be cut without either
 // end noticing: no carrier loss, no reset, as when a switch or a host dies.
+// etcd has its own network, so that hosts which lose each other can still reach the witness.
 func (l *Lab) createNetwork(ctx context.Context) error {
 	for _, host := range append([]string{sw}, l.Namespaces()...) {
 		ns := l.ns(host)

@@ -56,6 +56,9 @@ func (t Traits) FormatCard(mac string) string {
 // QEMU takes each queue's ioeventfd out of KVM at a stop, and puts it back at the start
 // (virtio_pci_vmstate_change). Each of these calls waits for a grace period of the kernel. The
 // setting is not in the state, so it is no trait.
+//
+// Two alternatives were rejected. With disable-legacy=on, Windows would see new devices. With
+// num-queues=1, each device would still cost its calls.
 func (t Traits) FormatGlobals(later []string) (args []string) {
 	if t.NoVAPIC {
 		args = append(args, "-global", "apic-common.vapic=off")

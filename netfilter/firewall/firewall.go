@@ -9,6 +9,8 @@
 // The rules are followed for the first packet of a connection that is new to the host, and for an
 // invalid packet. If a condition is not understood, such as a port, it stays open whether the
 // packet meets that condition.
+//
+// google/nftables reads the rules, so the host does not need the program nft.
 package firewall
 
 import (

@@ -12,8 +12,9 @@ import (
 
 // A VM that waits for each write leaves the link idle while the other host writes. So the primary's
 // [Stream], which carries QEMU's NBD requests to that host, confirms a write to QEMU while it is on
-// its way, as a disk with a write cache does. docs/dev/disks.md says why that is safe. This file
-// has the rules, and does no I/O.
+// its way, as a disk with a write cache does. The other host sees ordinary NBD requests, so it
+// needs no support for this. docs/dev/disks.md says why that is safe. This file has the rules, and
+// does no I/O.
 
 const (
 	// At most this many writes and bytes are confirmed and not yet answered by the other host. A

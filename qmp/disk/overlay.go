@@ -75,7 +75,7 @@ func (l *Layout) MeasureOverlays() (bytes int64) {
 const (
 	heldLimit = 1 // QEMU has no lower limit
 	// openLimit ends a hold while the images are exported. noLimit would drain the disk, which is
-	// not safe beside NBD clients (docs/dev/disks.md).
+	// not safe beside NBD clients ("QEMU's faults" in docs/decisions/README.md).
 	openLimit = 1e9
 	noLimit   = 0
 )

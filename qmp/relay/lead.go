@@ -21,7 +21,7 @@ import (
 var ownAnswers = []byte{0, 0, 0, msgReceived, 0, 0, 0, msgLoaded}
 
 // widenQEMU enlarges the send buffer of the primary's QEMU, in which its state waits for the
-// network.
+// network. Waiting there needs no parser and no further copy.
 func (r *Relay) widenQEMU(qemu net.Conn) {
 	lead := r.opt.Lead
 	if lead == nil {

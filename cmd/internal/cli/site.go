@@ -93,8 +93,8 @@ func (c *cli) configSaveCommand() *cobra.Command {
 		Use:   "save",
 		Short: "Write the site's settings into this host's configuration file",
 		Long: `Save writes what was changed with colod set into the VMs' entries and into notify, and takes removed
-VMs out. You need it only before you reorder disks or network cards in the file. Pending settings
-and copy_rate are left out.
+VMs out. You need it before you edit a VM's addresses, paths, disks or network cards in the file.
+Pending settings and copy_rate are left out.
 
 An entry that changes loses its comments. All other text stays, and the old file is kept beside the
 new one, with ~ added to its name.`,

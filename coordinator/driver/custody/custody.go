@@ -2,6 +2,10 @@
 // running (colod release). It adopts a QEMU that was released, or that another program has started
 // (colod adopt). While such a QEMU runs, the package keeps colod from launching a second one for
 // the same VM.
+//
+// Other hosts cannot see a released QEMU, so they start its VM only with --force. An adoption notes
+// the process, and wins an ownership record that names this host alone, before it takes control of
+// the QEMU. pair/release.go has the steps of a release.
 package custody
 
 import (

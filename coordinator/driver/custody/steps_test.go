@@ -21,7 +21,7 @@ import (
 	"colod/qmp"
 )
 
-// These tests pin the steps of "A VM that runs without colod" in docs/dev/arbitration.md.
+// These tests pin the steps of a release and of an adoption.
 
 // outsider is a QEMU whose process is only inspected, and the host on which it runs. It fits the
 // VM's configuration, and cannot be claimed.

@@ -17,6 +17,12 @@ import (
 // This file handles the disk errors that QEMU reports. It ends the session in favour of the healthy
 // host, keeps the error for the status, and regularly tries to resume a VM that is paused at it.
 //
+// The session always ends, because QEMU aborts at a checkpoint in the run state io-error. Two gaps
+// remain. First, a checkpoint that is triggered already can still meet that state. The secondary
+// then takes over, but the VM starts again from its disks if it was the first checkpoint, or if the
+// secondary has failed too. Second, if QEMU's own flush fails when it stops the VM, the other image
+// can confirm the VM's next flush until colod has cut the session.
+//
 // A fault is in one of three places (disk.Where):
 //   - Local: the image on this host has failed a request.
 //   - Remote: the other host's image has, or the connection to it.

@@ -66,7 +66,8 @@ const (
 	leastOverlayPoll, mostOverlayPoll = 10 * time.Millisecond, time.Second
 )
 
-// boundOverlays holds the secondary's writes while its overlays are full, until the session ends.
+// boundOverlays holds the secondary's writes while its overlays are full, until the session ends. A
+// response that needs a held write waits until the primary catches up, or for a checkpoint.
 func (k *Disks) boundOverlays(s *Session, qemu *platform.Running) {
 	ctx, cancel := context.WithCancel(s.Ctx)
 	defer cancel()

@@ -30,10 +30,13 @@ import (
 // A round makes the images of both hosts durably equal up to a moment, so that the activity log and
 // the bitmaps can forget what was written before it.
 const (
+	// Rounds are at least roundPoll apart, and each takes faultDelay or more. So the log can exceed
+	// activitylog.MostData by what the VM touches in that time.
 	roundPoll = 5 * time.Second
 	// After a round the log has to learn the VM's working set again, which costs some dozen syncs.
 	// So a round is due only after roundAge, or when a log of more than roundSize has seen
-	// roundWrites bytes of writes, or at activitylog.MostData.
+	// roundWrites bytes of writes, or at activitylog.MostData. At that rate the learning is cheap,
+	// so colod need not track which logged regions the VM still writes.
 	roundAge    = 5 * time.Minute
 	roundSize   = 64 << 20
 	roundWrites = 256 << 20

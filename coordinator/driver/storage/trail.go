@@ -74,7 +74,9 @@ func (t *trail) noteWrite(at int64) {
 // crosscheck. No session has its name.
 var noTrail = &trail{Session: "boot"}
 
-// loadTrail takes the trail that an earlier colod has left.
+// loadTrail takes the trail that an earlier colod has left. A renewal of the lease overwrites a
+// sector in place, and a disk that tears that sector spoils the checksum. This host then has no
+// trail, and cannot show that the other host was restored as a whole (checkOrigin).
 func (k *Disks) loadTrail() {
 	if !k.Replicates() {
 		return
@@ -322,11 +324,14 @@ func (k *Disks) offerTrail() *disk.Trail {
 	return nil
 }
 
-// findChanges returns where the other host's images may differ; nil if that may be anywhere.
+// findChanges returns where the other host's images may differ; nil if that may be anywhere. That
+// is also so if a bitmap is missing, the activity log's checksum is wrong, or the rounds of the two
+// hosts do not fit: see [disk.Layout.ChangesSince].
 func (k *Disks) findChanges(ctx context.Context, q disk.QMP, talk *talker) *disk.Changes {
 	// The logs show only the VM's writes. They are not enough if the other host has no trail or
 	// asks for a crosscheck, if any images are or may be damaged, or if something else may have
-	// written those here.
+	// written those here. The loser of a partition has no trail, because each QEMU leaves COLO
+	// before its host knows who has won.
 	known := k.known()
 	mayDifferAnywhere := talk.trail == nil || talk.terms != nil || known.Host != "" || known.Unknown != "" || k.InDoubt()
 	if mayDifferAnywhere {

@@ -25,7 +25,7 @@ import (
 const trialTimeout = 15 * time.Second
 
 // tryQEMU has QEMU build the VM's machine, and ends it before its first instruction. The trial has
-// none of the VM's taps, images and sockets.
+// none of the VM's taps, images, sockets and logs.
 func (h Host) tryQEMU(ctx context.Context, p *config.Pair, accel qmp.Accel, firmware *qmp.Firmware) []Problem {
 	blockers, err := h.launchPaused(ctx, p, accel, firmware)
 	if len(blockers) > 0 {

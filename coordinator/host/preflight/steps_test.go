@@ -19,7 +19,7 @@ echo "got$got." >&2
 exit 1
 `
 
-// The trial's QEMU is paused, and has the VM's devices without its files: see docs/dev/site.md.
+// The trial's QEMU is paused, and has the VM's devices without its files.
 func TestTrialGetsNothingOfTheRunningVM(t *testing.T) {
 	dir := t.TempDir()
 	script, owned := filepath.Join(dir, "qemu"), filepath.Join(dir, "of-the-vm")

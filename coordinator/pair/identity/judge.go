@@ -12,7 +12,7 @@ import (
 // Its generation is the number of the ownership record in which it began. A report has the host's
 // history, which lists the epochs whose writes its disks have (history.go):
 //   - Head is the newest epoch. descendsFrom(e) says that the disks have the writes of epoch e.
-//     contains(e) is also true if a person has overruled e.
+//     contains(e) is also true if a person has overruled e, or a yield has made e void.
 //   - a.covers(b) says that the disks of a may replace those of b, usually because a contains the
 //     head of b. A Holder is a machine with the last epoch in which it had the disks.
 //

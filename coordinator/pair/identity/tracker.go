@@ -155,7 +155,9 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	if shares {
 		t.history.Epochs = addMissing(t.history.Epochs, maxEpochs, t.makeEpoch(next.Generation))
 	}
-	// Writes that were still on their way when the primary ended count as unheard ones.
+	// Writes that were still on their way when the primary ended count as unheard ones. That
+	// happens after colod shutdown --now. colod cannot wait for them, because QEMU ends the state
+	// stream first, which the other host would take for a failure.
 	endsHere := next.Ended && !t.record.Ended && t.record.Primary == t.Self.Name
 	if endsHere && t.LacksWrites != nil && t.LacksWrites() {
 		t.Cut()
@@ -181,6 +183,8 @@ func (t *Tracker) Stamp(next Record, w Write) string {
 	if m.Epochs = t.listTail(); shares && savesWork {
 		m.Parent, m.Epochs = m.Epochs[0], m.Epochs[1:]
 	}
+	// The person was warned only of the epochs that the overruled record knows. Any other epoch is
+	// not dropped, so a host that has one gets no copy until an operator chooses.
 	if w.Overrules && t.mark != nil {
 		m.Dropped = addMissing(m.Dropped, maxDropped, t.listForeignEpochs()...)
 	}

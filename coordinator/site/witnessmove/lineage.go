@@ -9,7 +9,8 @@ import (
 
 // This file tells from the identities of two witnesses whether one, the heir, has inherited the
 // ownership records of the other. A witness and its heirs form a lineage. Generations can be
-// compared only within one lineage.
+// compared only within one lineage. An identity counts the replacements, so that a host never
+// returns to a witness that was replaced.
 //
 // An identity's token is its part before the first hyphen.
 //

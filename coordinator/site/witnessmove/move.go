@@ -1,5 +1,5 @@
-// Package witnessmove moves the hosts of a site from a lost etcd to a new, empty one while they run.
-// docs/dev/arbitration.md says why that is safe.
+// Package witnessmove moves the hosts of a site from a lost etcd to a new, empty one while they
+// run. witness/etcd/replace.go says why that is safe.
 package witnessmove
 
 import (
@@ -162,7 +162,8 @@ func (s *survey) fill(ctx context.Context, site Site, c *etcd.Candidate, force b
 	return c.Fill(ctx, records)
 }
 
-// checkMissing returns an error if a host is absent and force is not set.
+// checkMissing returns an error if a host is absent and force is not set. A host that force skips
+// keeps the old identity, so it gets no record and starts nothing when it returns.
 func (s *survey) checkMissing(force bool) error {
 	if force || len(s.missing) == 0 {
 		return nil

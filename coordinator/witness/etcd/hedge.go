@@ -11,6 +11,7 @@ import (
 
 // hedgeMax is the longest time between two attempts of one operation. It bounds how long a cluster
 // that has just regained its majority, such as after an election, waits to be asked.
+// With etcd's defaults an election takes about a second, and a takeover's output waits that long.
 const hedgeMax = 250 * time.Millisecond
 
 // outcome of one attempt at one endpoint.

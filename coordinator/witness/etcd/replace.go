@@ -14,13 +14,18 @@ import (
 	"colod/coordinator/witness"
 )
 
-// A new, empty cluster replaces a lost one in three steps. docs/dev/arbitration.md has the
-// argument. An identity tells one etcd cluster from every other one, and a host accepts answers
-// only from the cluster whose identity it has stored (identity.go).
+// A new, empty cluster replaces a lost one in three steps. An identity tells one etcd cluster from
+// every other one, and a host accepts answers only from the cluster whose identity it has stored
+// (identity.go).
 //
 //  1. Candidate.Reserve fixes the identity that the new cluster will get.
 //  2. Each host moves to that identity (Witness.MoveTo). No cluster has it yet, so none answers.
 //  3. Candidate.Fill writes the hosts' records and the identity in one transaction.
+//
+// A host reports its records only after step 2, so the new cluster begins with the newest record on
+// which any host has acted. A swap with an unknown outcome was either read by a host, which reports
+// it, or has had no effect. The new cluster refuses a late swap, because that swap names the old
+// identity.
 
 // inheritance is the value of the key <prefix>/inheritance. The new cluster is called the heir,
 // because it inherits the records of the lost one.

@@ -3,7 +3,7 @@
 //
 // Two hosts that miss each other's heartbeats keep writing signs of life to the witness. The result
 // only decides which host claims a VM first. The swap of each VM's ownership record still decides
-// which host may send.
+// which host may send, so a wrong result costs time or a copy, and never safety.
 //
 // A Call has no clock and no I/O. The caller passes times in, as durations since any fixed moment.
 package rollcall

@@ -5,6 +5,9 @@
 // runtime's monitor thread (sysmon, runtime/proc.go) takes such places back, and looks every 20 µs
 // for the next one as long as it finds some. With Go 1.27 and priority.Calm, a request after a pause
 // of 1 ms costs 10 wake-ups of the monitor in ppoll(2), and 0.14 in a Set (BenchmarkMonitor).
+//
+// Waiting in epoll_wait directly made no difference to the data path, and neither did resting
+// between its turns.
 package pollset
 
 import (

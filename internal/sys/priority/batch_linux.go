@@ -13,8 +13,10 @@ import (
 // (sched(7); check_preempt_wakeup_fair in Linux' kernel/sched/fair.c).
 //
 // It is for the main loop of a QEMU whose virtual CPUs use up the host's: each frame wakes it two
-// or three times, and a virtual CPU that is interrupted so often computes at half its speed
-// (docs/decisions/README.md).
+// or three times, and a virtual CPU that is interrupted so often computes at half its speed.
+// The price is that a single request on a busy host takes slightly longer, and the main loop does
+// not have this policy during a takeover. For colod itself the policy was rejected: it raises
+// throughput a little, but multiplies the longest round trips.
 //
 // A thread whose policy somebody has chosen, a real-time one for instance, keeps it. tid 0 is the
 // calling thread.

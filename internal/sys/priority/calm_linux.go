@@ -27,7 +27,11 @@ func goyield()
 // alone it sleeps while the process is idle, and whenever a system call ends that sleep, looks
 // every 20 µs until the process is idle again. So without Calm, each request after a pause has to
 // wake the monitor, and is answered later. The price is 210 wake-ups per second, of Calm and the
-// monitor together, also in an idle daemon. docs/decisions/README.md has the figures and the method.
+// monitor together, which is most of an idle daemon's wake-ups. Calm stays on, because without it a
+// minimal Go program answers a request after a pause in 96 µs instead of 68 µs. To count the
+// wake-ups, read a daemon's /proc/PID/task/*/schedstat, or run:
+//
+//	go test ./internal/sys/pollset -run '^$' -bench Monitor
 //
 // It takes one of the GOMAXPROCS places: a goroutine is in a system call of which the runtime does
 // not know, so that the process is never idle. The garbage collector has to stop the goroutine for

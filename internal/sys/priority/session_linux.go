@@ -15,8 +15,7 @@ import (
 // autogroup feature"). QEMU has a session of its own, so without this setting no thread comes
 // before its virtual CPUs. A higher priority takes the processor from a VM for each frame. Measured
 // in the lab, with two emulating QEMUs on two processors: at 0 threads of colod waited up to 20 ms
-// for a virtual CPU's turn to end, at -10 redis served 6 to 11 % fewer requests, and at -4 no fewer
-// (docs/decisions/README.md).
+// for a virtual CPU's turn to end, at -10 redis served 6 to 11 % fewer requests, and at -4 no fewer.
 const SessionNiceness = -4
 
 const autogroup = "/proc/self/autogroup"

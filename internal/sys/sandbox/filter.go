@@ -8,6 +8,9 @@ import (
 // This file builds the seccomp filter, which refuses system calls to a confined program such as
 // QEMU. The program's Spec (sandbox.go) says what it may reach. markLimit is the resource limit
 // whose value marks a process as confined, so the program must not change it.
+//
+// go-seccomp-bpf (1.6.0) is not used, because its filter allows calls of other architectures, and
+// compares arguments wrongly.
 
 // forbidden are system calls that no QEMU needs, by their numbers on x86-64. Their error is EPERM.
 var forbidden = []uint32{

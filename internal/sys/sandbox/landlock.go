@@ -13,6 +13,9 @@ import (
 // This file confines the calling process before it becomes another program, such as QEMU. Landlock
 // limits it to the files in its Spec (sandbox.go), and filter.go limits its system calls. The mark
 // is a value of a resource limit, from which colod later reads the State of the confinement.
+//
+// go-landlock (0.11.2) is not used, because it silently drops limits on some kernels, and brings C
+// code.
 
 // Sets of Landlock's rights (landlock(7)).
 const (

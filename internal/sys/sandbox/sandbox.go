@@ -10,6 +10,8 @@
 // The limits have to be set between fork and exec, and the filter names its own process. Go runs no
 // code there, so [Command] starts the present program once more, which sets the limits in this
 // package's init, and then becomes the other program.
+// A thread of colod cannot set them beforehand, because its filter could not name the process that
+// QEMU may signal.
 package sandbox
 
 import (

@@ -691,7 +691,7 @@ var pages = []page{
 				"return s.CheckReplaced()", "return nil"},
 		}},
 	}},
-	{"The description of the site", "dev/site.md", []file{
+	{"The description of the site", "dev/formats.md", []file{
 		{"coordinator/site/keeper.go", []fault{
 			{"site-lost-swap", "TestLostSwapIsMadeAgain", "change, step 3: a lost swap is made again",
 				"!bytes.Equal(data, next) && !c.isIn(after) {", "false && !c.isIn(after) {"},
@@ -1063,7 +1063,7 @@ var pages = []page{
 				`statedir.IsUnloaded(d.dir)`, `statedir.IsUnloaded(d.dir) || true`},
 		}},
 	}},
-	{"Digests of memory", "dev/architecture.md", []file{
+	{"Digests of memory", "decisions/README.md", []file{
 		{"qmp/relay/differ/offer.go", []fault{
 			{"digest-short", "TestDigestCoversEachByte", "a digest covers the whole page",
 				"d.nonce[:], nil, page)", "d.nonce[:], nil, page[:len(page)-64])"},

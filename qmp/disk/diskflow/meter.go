@@ -4,7 +4,8 @@
 // and the secondary empties its overlays. Every write passes colod on both hosts, on its way to the
 // secondary's image. So a [Meter] there counts the writes, has the images written out as they come,
 // slows a VM that writes faster than the disk, and asks for a checkpoint before the overlays are
-// large.
+// large. A disk's size hardly counts in a checkpoint, except for a bitmap of 2 MiB per TiB that
+// QEMU sets.
 package diskflow
 
 import (

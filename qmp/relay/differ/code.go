@@ -14,6 +14,9 @@ import (
 // This file has the format of a coded stream, with its Encoder and Decoder. Both keep the same
 // store (store.go), which holds pages of the VM as they were last sent. An offer is the digest of a
 // page that the secondary may already have, and a Finder looks for such pages (offer.go, find.go).
+//
+// klauspost/compress is used because it compresses gigabytes per second, and skips what cannot be
+// compressed.
 
 // Magic begins a coded stream. QEMU's own stream begins with another byte. Magic is followed by the
 // number of pages of the store, 32 bits.

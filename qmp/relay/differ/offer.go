@@ -17,6 +17,8 @@ import (
 //  3. The Offerer encodes what it held back. A page that was found becomes a reference to its copy.
 //
 // The secondary's QEMU gets the same bytes as without a round. [Rounds] lets these steps overlap.
+// A secondary that lags by several MiB lacks the pages, and a longer checkpoint.max_pause gives it
+// more time.
 //
 // The body of a block of offers is a list. An entry is the distance in pages from the entry before
 // (a signed varint), the page's fingerprint and its digest. The second number of the block's head

@@ -18,6 +18,7 @@ import (
 )
 
 // This file parses YAML as cloud-init will, and names the line of each mistake in the user's file.
+// That is why cloud-init's files, and no others, are read with yaml/v3.
 
 // text is a file, or a part of one, that knows its place for messages.
 type text struct {

@@ -21,6 +21,7 @@ import (
 
 // FromDomain reads a libvirt domain (virsh dumpxml). What colod cannot protect is an error that
 // names the element and what to do; what differs is listed in Machine.Differs.
+// The library libvirtxml parses the domain, because it needs no cgo.
 func FromDomain(text []byte) (*Machine, error) {
 	text, err := usertext.Decode(text)
 	if text == nil {

@@ -1,4 +1,7 @@
 // Package top is the live view of the VMs on a terminal.
+//
+// bubbletea sets up and restores the terminal. The layout uses no library, because colod's own code
+// makes sure that no hostile text reaches the terminal.
 package top
 
 import (

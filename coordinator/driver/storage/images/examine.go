@@ -119,6 +119,9 @@ func (r *record) hasRecordedTime(now File) bool {
 
 // classifyFile compares the file at a disk's path with its record. No QEMU of this colod has the
 // file open.
+//
+// A host that has lost power during a copy has no lease, so a later write to its image goes
+// unnoticed. The next copy may overwrite that image if it is still the same file.
 func (b *Book) classifyFile(f *finding) fileState {
 	r, now := &f.record, f.now
 	isElsewhere := r.Path != f.disk.Path || r.Device != now.Device

@@ -109,6 +109,9 @@ func (b *Book) KeepLease(ctx context.Context, cut []File) {
 // nothing has written the image since. A lease from the present boot does not count, because
 // somebody may have started the VM by hand. A block device has no times that would show a write.
 // f.now is the image as it is now, and f.record is what colod has stored about it.
+//
+// A host that is restored as a whole block device gets its lease back too, and looks as if it had
+// lost power. Its images then get no gap, so a former secondary does not keep its own.
 func (b *Book) isLeased(f *finding) bool {
 	var lease aloneLease
 	// A lease that cannot be read stays empty, and has no boot.
