@@ -97,10 +97,15 @@ type link struct {
 
 // New connects to the socket at path, now and whenever it has lost the connection, until Close.
 func New(path string) *Client {
+	return NewDialing(path, func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", path) })
+}
+
+// NewDialing is [New] with another way to connect. path is only for messages.
+func NewDialing(path string, dial func(context.Context) (net.Conn, error)) *Client {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Client{path: path, turn: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{}), up: make(chan struct{})}
 	c.turn <- struct{}{}
-	go c.keep(ctx)
+	go c.keep(ctx, dial)
 	return c
 }
 
@@ -137,10 +142,10 @@ func (c *Client) Connected() bool {
 	return c.link != nil
 }
 
-func (c *Client) keep(ctx context.Context) {
+func (c *Client) keep(ctx context.Context, dial func(context.Context) (net.Conn, error)) {
 	defer close(c.ended)
 	for ctx.Err() == nil {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", c.path)
+		conn, err := dial(ctx)
 		if err != nil {
 			_ = bounded.Sleep(ctx, redial)
 			continue

@@ -29,6 +29,7 @@ func client(t *testing.T, answer agenttest.Agent) *agent.Client {
 	t.Helper()
 	c := agent.New(agenttest.Serve(t, answer))
 	t.Cleanup(c.Close)
+	must.Come(t, "the connection", c.Connected)
 	return c
 }
 
@@ -171,6 +172,7 @@ func TestAbsent(t *testing.T) {
 	defer l.Close()
 	conn, err := l.Accept()
 	must.OK(t, err)
+	must.Come(t, "the connection", c.Connected)
 	if err := c.Ping(within(t, 30*time.Millisecond)); !errors.Is(err, agent.ErrSilent) || !strings.HasSuffix(err.Error(), "qemu-guest-agent)") {
 		t.Errorf("without an agent: %v", err)
 	}

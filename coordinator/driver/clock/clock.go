@@ -164,6 +164,9 @@ func (k *Keeper) Measured(now, lag, within, took time.Duration) (step, ahead tim
 	if coming > enough/2 {
 		ahead = min(coming*3/2, Bound*9/10) // limited, because the loss may end
 	}
+	// A late answer can make the lag seem larger than it is, and the clock is never set back. So
+	// most of a large error is left to the next measurement.
+	ahead -= max(k.within-Bound/2, 0)
 	// A correction that is late by less than its step does not set the clock back.
 	if step = k.lag + ahead; step <= 2*k.within || step < enough {
 		return 0, 0

@@ -171,3 +171,15 @@ func TestLossEnds(t *testing.T) {
 		t.Errorf("set by %v, %v ahead", step, ahead)
 	}
 }
+
+// TestLateAnswer: the agent reads the clock at once, but its answer is late, so the lag seems larger
+// than it is. A clock that got ahead by that would never be set back.
+func TestLateAnswer(t *testing.T) {
+	const lag = 3 * time.Second
+	for _, late := range []time.Duration{0, 100 * time.Millisecond, 400 * time.Millisecond, 2 * time.Second} {
+		var k Keeper
+		if step, _ := k.Measured(late, lag+late/2, late/2, firstSet); step == 0 || step-lag > Bound {
+			t.Errorf("after an answer that is %v late, a lag of %v gets a step of %v", late, lag, step)
+		}
+	}
+}

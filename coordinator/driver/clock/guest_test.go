@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"colod/coordinator/api"
@@ -96,7 +97,7 @@ func (g *slowGuest) answer(name string, args json.RawMessage) (any, error) {
 // kept has a guest's clock kept until the end of the test, and returns a way to wait for the
 // clock's status.
 func kept(t *testing.T, answer agenttest.Agent, still func() bool) (c *Guest, await func(what string, cond func(*api.GuestClock) bool)) {
-	a := agent.New(agenttest.Serve(t, answer))
+	a := agent.NewDialing("pipe", agenttest.Pipe(answer))
 	ctx, cancel := context.WithCancel(t.Context())
 	c = new(Guest)
 	var work sync.WaitGroup
@@ -116,146 +117,169 @@ func kept(t *testing.T, answer agenttest.Agent, still func() bool) (c *Guest, aw
 	}
 }
 
+// inBubble runs a test with the clock of package synctest, so that a busy machine delays no answer.
+func inBubble(t *testing.T, test func(*testing.T)) {
+	defer func(was time.Time) { start = was }(start)
+	synctest.Test(t, func(t *testing.T) {
+		start = time.Now()
+		test(t)
+	})
+}
+
 func known(st *api.GuestClock) bool { return st != nil && st.LagMS != nil }
 
 // TestGuestClock: a clock that is behind is set, by either way, and not past the bound.
 func TestGuestClock(t *testing.T) {
-	for _, exec := range []bool{true, false} {
-		g := &slowGuest{exec: exec, behind: 3 * time.Second}
-		_, await := kept(t, g.answer, func() bool { return false })
-		bound := float64(Bound.Milliseconds())
-		await("a right clock", func(st *api.GuestClock) bool { return known(st) && st.Set > 0 && math.Abs(*st.LagMS) < bound })
-		g.mu.Lock()
-		if g.behind > Bound || g.furthest > Bound {
-			t.Errorf("programs %t: the clock is %v behind, and was %v ahead", exec, g.behind, g.furthest)
+	inBubble(t, func(t *testing.T) {
+		for _, exec := range []bool{true, false} {
+			g := &slowGuest{exec: exec, behind: 3 * time.Second}
+			_, await := kept(t, g.answer, func() bool { return false })
+			bound := float64(Bound.Milliseconds())
+			await("a right clock", func(st *api.GuestClock) bool { return known(st) && st.Set > 0 && math.Abs(*st.LagMS) < bound })
+			g.mu.Lock()
+			if g.behind > Bound || g.furthest > Bound {
+				t.Errorf("programs %t: the clock is %v behind, and was %v ahead", exec, g.behind, g.furthest)
+			}
+			g.mu.Unlock()
 		}
-		g.mu.Unlock()
-	}
+	})
 }
 
 // TestQuestionToPausedGuest: a question that was under way when the VM was paused is no reason to
 // say that its agent is missing.
 func TestQuestionToPausedGuest(t *testing.T) {
-	g, paused := &slowGuest{exec: true}, atomic.Bool{}
-	c, await := kept(t, g.answer, paused.Load)
-	await("a known clock", known)
-	paused.Store(true)
-	await("no word of the clock", func(st *api.GuestClock) bool { return st == nil })
-	(&setter{clock: c, agent: new(agent.Client)}).failed(agent.ErrSilent)
-	if st := c.Status(); st != nil {
-		t.Errorf("the clock of a paused guest: %+v", st)
-	}
+	inBubble(t, func(t *testing.T) {
+		g, paused := &slowGuest{exec: true}, atomic.Bool{}
+		c, await := kept(t, g.answer, paused.Load)
+		await("a known clock", known)
+		paused.Store(true)
+		await("no word of the clock", func(st *api.GuestClock) bool { return st == nil })
+		(&setter{clock: c, agent: new(agent.Client)}).failed(agent.ErrSilent)
+		if st := c.Status(); st != nil {
+			t.Errorf("the clock of a paused guest: %+v", st)
+		}
+	})
 }
 
 // TestNeverBack: an agent that can only set the clock, and does so late, does not set it back. It
 // is given the time when the clock is far enough behind.
 func TestNeverBack(t *testing.T) {
-	g := &slowGuest{late: 300 * time.Millisecond}
-	a := agent.New(agenttest.Serve(t, g.answer))
-	defer a.Close()
-	s := setter{clock: &Guest{}, agent: a, took: firstSet}
-	for range 9 {
-		g.mu.Lock()
-		g.behind += 200 * time.Millisecond
-		g.mu.Unlock()
-		s.clock.Lost(200 * time.Millisecond)
-		s.correctClock(t.Context())
-	}
-	if g.back > 0 || g.behind > Rough || s.clock.sets == 0 {
-		t.Errorf("the clock was set %d times, back by %v, and is %v behind", s.clock.sets, g.back, g.behind)
-	}
+	inBubble(t, func(t *testing.T) {
+		g := &slowGuest{late: 300 * time.Millisecond}
+		a := agent.NewDialing("pipe", agenttest.Pipe(g.answer))
+		defer a.Close()
+		s := setter{clock: &Guest{}, agent: a, took: firstSet}
+		for range 9 {
+			g.mu.Lock()
+			g.behind += 200 * time.Millisecond
+			g.mu.Unlock()
+			s.clock.Lost(200 * time.Millisecond)
+			s.correctClock(t.Context())
+		}
+		if g.back > 0 || g.behind > Rough || s.clock.sets == 0 {
+			t.Errorf("the clock was set %d times, back by %v, and is %v behind", s.clock.sets, g.back, g.behind)
+		}
+	})
 }
 
 // TestLateCorrection: a correction that a busy guest takes up late is not made twice.
 func TestLateCorrection(t *testing.T) {
-	g := &slowGuest{exec: true, behind: 3 * time.Second}
-	var execs, told atomic.Int32
-	var runs atomic.Bool // the program that sets the clock comes to its turn
-	first, giveUp := context.WithCancel(t.Context())
-	defer giveUp()
-	a := agent.New(agenttest.Serve(t, func(name string, args json.RawMessage) (any, error) {
-		switch name {
-		case "guest-exec":
-			if !strings.Contains(string(args), "renice") {
-				execs.Add(1)
+	inBubble(t, func(t *testing.T) {
+		g := &slowGuest{exec: true, behind: 3 * time.Second}
+		var execs, told atomic.Int32
+		var runs atomic.Bool // the program that sets the clock comes to its turn
+		first, giveUp := context.WithCancel(t.Context())
+		defer giveUp()
+		a := agent.NewDialing("pipe", agenttest.Pipe(func(name string, args json.RawMessage) (any, error) {
+			switch name {
+			case "guest-exec":
+				if !strings.Contains(string(args), "renice") {
+					execs.Add(1)
+				}
+				return map[string]int{"pid": 7}, nil
+			case "guest-exec-status":
+				told.Add(1)
+				giveUp()
+				return map[string]any{"exited": runs.Load()}, nil
 			}
-			return map[string]int{"pid": 7}, nil
-		case "guest-exec-status":
-			told.Add(1)
-			giveUp()
-			return map[string]any{"exited": runs.Load()}, nil
+			return g.answer(name, args)
+		}))
+		defer a.Close()
+		s := setter{clock: &Guest{}, agent: a, took: firstSet}
+		s.correctClock(first)
+		s.correctClock(t.Context())
+		if execs.Load() != 1 || told.Load() == 0 {
+			t.Fatalf("%d corrections, %d answers about them; want one correction", execs.Load(), told.Load())
 		}
-		return g.answer(name, args)
-	}))
-	defer a.Close()
-	s := setter{clock: &Guest{}, agent: a, took: firstSet}
-	s.correctClock(first)
-	s.correctClock(t.Context())
-	if execs.Load() != 1 || told.Load() == 0 {
-		t.Fatalf("%d corrections, %d answers about them; want one correction", execs.Load(), told.Load())
-	}
-	g.mu.Lock()
-	g.behind = 2 * time.Second // by another program
-	g.mu.Unlock()
-	runs.Store(true)
-	s.correctClock(t.Context())
-	if execs.Load() != 2 || s.clock.sets != 1 {
-		t.Errorf("%d corrections, %d of them done: the next one does not come after the end of the first", execs.Load(), s.clock.sets)
-	}
+		g.mu.Lock()
+		g.behind = 2 * time.Second // by another program
+		g.mu.Unlock()
+		runs.Store(true)
+		s.correctClock(t.Context())
+		if execs.Load() != 2 || s.clock.sets != 1 {
+			t.Errorf("%d corrections, %d of them done: the next one does not come after the end of the first", execs.Load(), s.clock.sets)
+		}
+	})
 }
 
 // TestAgentPrecedes: an agent that has set the clock gets precedence in its guest, and not at each
 // correction.
 func TestAgentPrecedes(t *testing.T) {
-	g := &slowGuest{exec: true}
-	a := agent.New(agenttest.Serve(t, g.answer))
-	defer a.Close()
-	s := setter{clock: &Guest{}, agent: a, took: firstSet}
-	for range 3 {
-		g.mu.Lock()
-		g.behind = time.Second
-		g.mu.Unlock()
-		s.clock.keeper.Forget()
-		s.correctClock(t.Context())
-	}
-	if s.clock.sets != 3 || g.preceded != 1 {
-		t.Errorf("%d corrections, %d requests for precedence; want 3 and 1", s.clock.sets, g.preceded)
-	}
+	inBubble(t, func(t *testing.T) {
+		g := &slowGuest{exec: true}
+		a := agent.NewDialing("pipe", agenttest.Pipe(g.answer))
+		defer a.Close()
+		s := setter{clock: &Guest{}, agent: a, took: firstSet}
+		for range 3 {
+			g.mu.Lock()
+			g.behind = time.Second
+			g.mu.Unlock()
+			s.clock.keeper.Forget()
+			s.correctClock(t.Context())
+		}
+		if s.clock.sets != 3 || g.preceded != 1 {
+			t.Errorf("%d corrections, %d requests for precedence; want 3 and 1", s.clock.sets, g.preceded)
+		}
+	})
 }
 
 // TestFrequentCorrections: a guest whose clock has to be set often gets a program that does it, and
 // needs no other program then.
 func TestFrequentCorrections(t *testing.T) {
-	g := &slowGuest{exec: true, perl: true}
-	a := agent.New(agenttest.Serve(t, g.answer))
-	defer a.Close()
-	s := setter{clock: &Guest{}, agent: a, took: firstSet}
-	for range 10 {
-		g.mu.Lock()
-		g.behind = 200 * time.Millisecond
-		g.mu.Unlock()
-		s.clock.Lost(200 * time.Millisecond)
-		s.correctClock(t.Context())
-		g.mu.Lock()
-		if g.behind > Bound/3 || g.furthest > Bound {
-			t.Errorf("the clock is %v behind after a correction, and was %v ahead", g.behind, g.furthest)
+	inBubble(t, func(t *testing.T) {
+		g := &slowGuest{exec: true, perl: true}
+		a := agent.NewDialing("pipe", agenttest.Pipe(g.answer))
+		defer a.Close()
+		s := setter{clock: &Guest{}, agent: a, took: firstSet}
+		for range 10 {
+			g.mu.Lock()
+			g.behind = 200 * time.Millisecond
+			g.mu.Unlock()
+			s.clock.Lost(200 * time.Millisecond)
+			s.correctClock(t.Context())
+			g.mu.Lock()
+			if g.behind > Bound/3 || g.furthest > Bound {
+				t.Errorf("the clock is %v behind after a correction, and was %v ahead", g.behind, g.furthest)
+			}
+			g.mu.Unlock()
 		}
-		g.mu.Unlock()
-	}
-	if s.clock.sets != 10 || g.dates != 2 || g.preceded != 1 {
-		t.Errorf("%d corrections, %d of them by programs of their own, %d requests for precedence; want 10, 2 and 1", s.clock.sets, g.dates, g.preceded)
-	}
+		if s.clock.sets != 10 || g.dates != 2 || g.preceded != 1 {
+			t.Errorf("%d corrections, %d of them by programs of their own, %d requests for precedence; want 10, 2 and 1", s.clock.sets, g.dates, g.preceded)
+		}
+	})
 }
 
 // TestClockOfWindows: the agent starts none of the programs that advance a clock, and sets it.
 func TestClockOfWindows(t *testing.T) {
-	guest := new(agenttest.Windows)
-	guest.Lag(5 * time.Second)
-	_, await := kept(t, guest.Answer, func() bool { return false })
-	await("a right clock", func(st *api.GuestClock) bool { return known(st) && st.Set > 0 && math.Abs(*st.LagMS) < 100 })
-	if behind := guest.Lag(0); behind > Bound || behind < -Bound {
-		t.Errorf("the clock is %v behind", behind)
-	}
+	inBubble(t, func(t *testing.T) {
+		guest := new(agenttest.Windows)
+		guest.Lag(5 * time.Second)
+		_, await := kept(t, guest.Answer, func() bool { return false })
+		await("a right clock", func(st *api.GuestClock) bool { return known(st) && st.Set > 0 && math.Abs(*st.LagMS) < 100 })
+		if behind := guest.Lag(0); behind > Bound || behind < -Bound {
+			t.Errorf("the clock is %v behind", behind)
+		}
+	})
 }
 
 // TestSilenceOfAnOptionalAgent: only an agent that the configuration demands is missed.

@@ -5,6 +5,7 @@ package agenttest
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,6 +32,18 @@ func Serve(t testing.TB, answer Agent) string {
 	t.Helper()
 	var rest []byte
 	return conntest.ServeUnix(t, "agent", func(c net.Conn) { rest = serve(c, rest, answer) })
+}
+
+// Pipe connects to the agent without a socket, as a test in a bubble of package synctest must.
+func Pipe(answer Agent) func(context.Context) (net.Conn, error) {
+	return func(context.Context) (net.Conn, error) {
+		near, far := net.Pipe()
+		go func() {
+			defer far.Close()
+			serve(far, nil, answer)
+		}()
+		return near, nil
+	}
 }
 
 func refuse(c net.Conn, why string) {
