@@ -36,10 +36,15 @@ func (d *Driver) notePartner() {
 	})
 }
 
-// awaitsPartner reports whether the partner is connected, but has not yet noticed that the VM runs
-// again.
+// awaitsPartner reports whether the partner is connected, but is not yet ready after a restart of
+// the VM: it has missed the VM's end, is still ending its QEMU, or has missed the start.
 func (d *Driver) awaitsPartner() bool {
 	s := d.loop.machine.PeerStatus(d.partner)
-	isBehind := s != nil && !s.Ready && s.Generation < d.loop.machine.Record().Generation
-	return isBehind && (s.State == pair.Stopped || s.State == pair.Idle)
+	if s == nil || s.Ready {
+		return false
+	}
+	// The end and the start are two writes of the record. The loss of a secondary is only one.
+	generation := d.loop.machine.Record().Generation
+	hasMissedEnd := s.Generation+1 < generation
+	return hasMissedEnd || s.State == pair.Stopped || s.State == pair.Idle && s.Generation < generation
 }

@@ -36,6 +36,7 @@ type QEMU struct {
 
 	isExpendable atomic.Bool
 	maxPause     atomic.Int64
+	killDelay    atomic.Int64
 
 	mu        sync.Mutex
 	alive     bool
@@ -195,6 +196,15 @@ func (v *QEMU) MarkExpendable(on bool) error { v.isExpendable.Store(on); return 
 
 // IsExpendable reports whether a host without memory would kill this QEMU first.
 func (v *QEMU) IsExpendable() bool { return v.isExpendable.Load() }
+
+// DelayKill makes Kill take some time, as it does for a QEMU with much memory.
+func (v *QEMU) DelayKill(d time.Duration) { v.killDelay.Store(int64(d)) }
+
+func (v *QEMU) Kill(context.Context) error {
+	time.Sleep(time.Duration(v.killDelay.Load()))
+	v.Die("signal: killed")
+	return nil
+}
 
 // SetMaxPause sets the result of MaxPause.
 func (v *QEMU) SetMaxPause(d time.Duration) { v.maxPause.Store(int64(d)) }
@@ -503,7 +513,6 @@ func (v *QEMU) Cont(context.Context) error {
 }
 
 func (v *QEMU) TapFD(string) (*os.File, error) { return os.Open(os.DevNull) }
-func (v *QEMU) Kill(context.Context) error     { v.Die("signal: killed"); return nil }
 func (v *QEMU) Remove() error                  { return nil }
 func (v *QEMU) Close() error                   { return nil }
 
