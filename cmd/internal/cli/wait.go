@@ -101,6 +101,9 @@ func (w waiter) ask(ctx context.Context, q hostapi.WaitRequest) (busy string, er
 	defer cancel()
 	var a hostapi.WaitAnswer
 	err = w.daemon().Call(ctx, http.MethodPost, "/v1/pairs/"+url.PathEscape(w.vm)+"/wait", q, &a)
+	if err != nil && ctx.Err() != nil {
+		return "", ctx.Err()
+	}
 	return a.Busy, err
 }
 
@@ -115,9 +118,14 @@ func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err erro
 	if isTerminal(w.err) {
 		every, format = time.Second, "\r%.79s\x1b[K"
 	}
+	var last string
 	for due, shown := began.Add(time.Second), false; ; time.Sleep(waitPoll) {
 		busy, unanswered := w.ask(ctx, hostapi.WaitRequest{For: minded})
 		ok := unanswered == nil
+		if errors.Is(unanswered, context.DeadlineExceeded) {
+			busy = last // a late answer does not show that the obstacle has ended
+		}
+		last = busy
 		if busy == hostapi.Copying && !f.Changed("timeout") {
 			began = time.Now()
 		}

@@ -15,7 +15,7 @@ import (
 // TestWaiting: a command begins when its obstacle has ended, and never if it may not wait that
 // long.
 func TestWaiting(t *testing.T) {
-	for flags, refusal := range map[string]string{"": "", "--no-wait": "nothing was done", "--timeout 1s": "has not ended within 1s"} {
+	for flags, refusal := range map[string]string{"": "", "--no-wait": "nothing was done", "--timeout 5s": "has not ended within 5s"} {
 		var polls, begunAt atomic.Int32
 		socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			var answer any = clitest.NewVM("web1")
@@ -30,6 +30,26 @@ func TestWaiting(t *testing.T) {
 		if at := begunAt.Load(); refusal == "" && (at != 3 || code != exitOK) || refusal != "" && (at != 0 || code != exitFailed || !strings.Contains(said, refusal)) {
 			t.Errorf("%q: begun after %d questions, exit status %d, %s", flags, at, code, said)
 		}
+	}
+}
+
+// TestLateAnswerEndsNoWait: a command that was told to wait does not begin because the daemon is slow.
+func TestLateAnswerEndsNoWait(t *testing.T) {
+	var polls atomic.Int32
+	socket := serveSocket(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any = clitest.NewVM("web1")
+		var q hostapi.WaitRequest
+		if strings.HasSuffix(r.URL.Path, "/checkpoint") {
+			t.Error("the command has begun")
+		} else if strings.HasSuffix(r.URL.Path, "/wait") && json.NewDecoder(r.Body).Decode(&q) == nil && !q.Done {
+			if answer = (hostapi.WaitAnswer{Busy: hostapi.Copying}); polls.Add(1) > 1 {
+				<-r.Context().Done()
+			}
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+	if code, _, said := runLine(t, socket, "checkpoint web1 --timeout 3s"); code != exitFailed || !strings.Contains(said, "has not ended within 3s") {
+		t.Errorf("exit status %d, %s", code, said)
 	}
 }
 
