@@ -43,6 +43,7 @@ type pair struct {
 	saved        [2]atomic.Pointer[[]byte] // rewritten connections
 	epoch        uint64
 	mac          net.HardwareAddr
+	turns        sync.Mutex // so that each connection needs rewriting after a takeover
 }
 
 type eventLog struct {
@@ -96,7 +97,7 @@ func (p *pair) addVMs(bridges ...string) {
 		path := p.path[i]
 		t.Cleanup(func() { p.host.Do(path.Remove) })
 		p.vm[i] = netnstest.NewVM(p.host, p.vmNS[i], netnstest.VMConfig{Tap: "tap" + side, MAC: vmMAC,
-			Addrs: []string{vmIP + "/24", vmIP6 + "/64"}})
+			Addrs: []string{vmIP + "/24", vmIP6 + "/64"}, Turns: &p.turns})
 		// The copies would ask for the client's address when their own clocks say so, and their
 		// output would differ.
 		p.knows(p.vmNS[i], netnstest.VMDevice, p.client.Device("eth0").Attrs().HardwareAddr, "192.0.2.1", "2001:db8::1")

@@ -20,6 +20,7 @@ import (
 type VM struct {
 	host, device *os.File
 	tags         []uint32
+	turns        *sync.Mutex
 	wg           sync.WaitGroup
 
 	mu sync.RWMutex // held by the pumps for reading while a frame is on its way, by Freeze for writing
@@ -42,6 +43,9 @@ type VMConfig struct {
 	// first, which every frame of the VM carries on the host's side, as if the VM tagged its frames
 	// itself. The VM's MTU is lowered for them.
 	Tags []uint32
+	// Turns, if set, is held while the VM takes a frame in. Two stand-ins that share it never answer
+	// a SYN with the same sequence number, which Linux derives from a clock with ticks of 64 ns.
+	Turns *sync.Mutex
 }
 
 // NewVM attaches a stand-in to a tap of host; its network stack is that of the namespace vmNS. The
@@ -49,7 +53,7 @@ type VMConfig struct {
 func NewVM(host, vmNS *NS, c VMConfig) *VM {
 	host.t.Helper()
 	device := cmp.Or(c.Device, VMDevice)
-	v := &VM{tags: c.Tags}
+	v := &VM{tags: c.Tags, turns: c.Turns}
 	host.Must(func() (err error) {
 		// The tap's creator has closed it, but a program that this process started at the same
 		// moment has a copy until its exec.
@@ -118,6 +122,15 @@ func (v *VM) untag(buf []byte, n int) (int, bool) {
 
 func lower(b []byte) { binary.LittleEndian.PutUint16(b, binary.LittleEndian.Uint16(b)-afpacket.TagLen) }
 
+func (v *VM) write(to *os.File, frame []byte) error {
+	if to == v.device && v.turns != nil {
+		v.turns.Lock()
+		defer v.turns.Unlock()
+	}
+	_, err := to.Write(frame)
+	return err
+}
+
 func (v *VM) pump(from, to *os.File, change func([]byte, int) (int, bool), count *atomic.Uint64) {
 	defer v.wg.Done()
 	buf := make([]byte, afpacket.BufSize)
@@ -146,7 +159,7 @@ func (v *VM) pump(from, to *os.File, change func([]byte, int) (int, bool), count
 			continue
 		}
 		v.mu.RLock()
-		_, err = to.Write(buf[:n])
+		err = v.write(to, buf[:n])
 		v.mu.RUnlock()
 		if errors.Is(err, os.ErrClosed) {
 			return
