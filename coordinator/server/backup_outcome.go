@@ -23,7 +23,7 @@ import (
 
 // shareTimeout limits the request that tells another host of a backup. It is shorter than the time
 // for which the command waits for this host's response.
-const shareTimeout = 2 * time.Second
+const shareTimeout = 10 * time.Second
 
 // backupOutcome notes how a regular backup has ended. The VM's other hosts are informed of a
 // success, so that none repeats the nightly backup after the VM has moved there. A failure stays on
