@@ -75,7 +75,7 @@ func TestGivenEntryHasNewerKeys(t *testing.T) {
 	t.Parallel()
 	need.QEMU(t)
 	p := newSpareSite(t)
-	entry := strings.Replace(p.describeSecondVM("brnew", ""), "grace: 1s", "boot_cd: true", 1) + "    start: {order: 3}\n"
+	entry := strings.Replace(p.describeSecondVM("brnew", ""), "grace: 10s", "boot_cd: true", 1) + "    start: {order: 3}\n"
 	_, err := p.give("a", entry, false)
 	must.OK(t, err)
 	p.awaitValue("b", "h", "start.order", "3")
@@ -110,8 +110,8 @@ func TestNewEntryIsRefused(t *testing.T) {
 	for want, edit := range map[string][2]string{
 		"there is no bridge nosuch":    {"bridge: brnew", "bridge: nosuch"},
 		"VM g has the MAC address":     {"34:57", "34:56"},
-		"is not for VMs on this host":  {"grace: 1s", "kernel: /etc/passwd"},
-		"would widen":                  {"grace: 1s", "reach: [everything]"},
+		"is not for VMs on this host":  {"grace: 10s", "kernel: /etc/passwd"},
+		"would widen":                  {"grace: 10s", "reach: [everything]"},
 		"its QEMU cannot protect a VM": {"", ""},
 	} {
 		if b, err := p.give("a", strings.Replace(entry, edit[0], edit[1], 1), true); err != nil || len(b.Open) != 1 || !strings.Contains(b.Open[0].Reason, want) {

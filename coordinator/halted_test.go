@@ -63,9 +63,15 @@ func TestRebootOfACrashedGuest(t *testing.T) {
 	p.protected("a", "b")
 	v := p.QEMU("a")
 	must.OK(t, v.Print("Kernel panic - not syncing\n"))
+	maintain := func(on bool) {
+		_, err := p.hosts["a"].client.Do(t.Context(), "g", pair.OpMaintenance, api.OpRequest{On: on})
+		must.OK(t, err)
+	}
+	maintain(true) // holds the reboot back until the test has seen the crash
 	p.QEMU("b").Crash()
 	v.Crash()
 	p.await("a", "the crash in the status", func(s api.PairStatus) bool { return s.Halted != "" })
+	maintain(false)
 	st := p.await("a", "the guest after the reboot", func(s api.PairStatus) bool { return s.Halted == "" && s.State == "protected" })
 	if p.QEMU("a") != v {
 		t.Error("the VM was replaced")

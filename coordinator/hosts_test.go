@@ -70,7 +70,7 @@ func (p *testPair) describeVM(name string, n, cards int) string {
 	if cards > 1 {
 		network = "networks: [" + strings.Join(list, ", ") + "]"
 	}
-	return fmt.Sprintf("name: %s\nnodes: [{name: a, address: %q}, {name: b, address: %q}]\n%s\nvm: {memory: 64M, grace: 1s}\n", name, p.Addr["a"], p.Addr["b"], network)
+	return fmt.Sprintf("name: %s\nnodes: [{name: a, address: %q}, {name: b, address: %q}]\n%s\nvm: {memory: 64M, grace: 10s}\n", name, p.Addr["a"], p.Addr["b"], network)
 }
 
 // create adds a VM on a as colod create does, and waits for its protection.
@@ -182,7 +182,7 @@ func TestOwnEntryIsGuarded(t *testing.T) {
 	p := newSetUpSite(t, "a", "b")
 	a, entry := p.hosts["a"], p.describeVM("h", 1, 1)
 	for _, isCheck := range []bool{true, false} {
-		q := api.SiteChange{Pair: "h", Entry: strings.Replace(entry, "grace: 1s", "kernel: /etc/passwd", 1), Here: true, Check: isCheck}
+		q := api.SiteChange{Pair: "h", Entry: strings.Replace(entry, "grace: 10s", "kernel: /etc/passwd", 1), Here: true, Check: isCheck}
 		if _, err := a.client.ChangeSite(t.Context(), q); err == nil || !strings.Contains(err.Error(), "is not for VMs on this host") {
 			t.Errorf("check %v: %v", isCheck, err)
 		}
@@ -383,6 +383,7 @@ func TestMovedCopyStays(t *testing.T) {
 			must.OK(t, err)
 			for _, memory := range []string{"", "96M", ""} { // another size replaces the drivers
 				before := p.awaitCopies("g", "a", "c")
+				p.QEMU("c").DelayKill(time.Second)
 				if memory != "" {
 					p.mustSet("a", "g", "memory", memory)
 				}
@@ -390,7 +391,7 @@ func TestMovedCopyStays(t *testing.T) {
 				must.OK(t, err)
 				st := p.awaitVM("a", "g", "protection", func(st api.PairStatus) bool { return st.Protected() && st.Generation > before.Generation })
 				if st.Standby != "c" {
-					t.Fatalf("the copy is on host %s", st.Standby)
+					t.Fatalf("with the memory %q, the copy is on host %s; logs of a and c:\n%s\n%s", memory, st.Standby, p.hosts["a"].log, p.hosts["c"].log)
 				}
 			}
 		})

@@ -20,7 +20,7 @@ func TestOneVMsMistake(t *testing.T) {
   - name: h
     nodes: [{name: a, address: %q}, {name: b, address: %q}]
     network: {bridge: br1, tap: vm1, mac: "52:54:00:12:34:57"}
-    vm: {memory: 64M, grace: 1s}
+    vm: {memory: 64M, grace: 10s}
 `, p.Addr["a"], p.Addr["b"])
 	a := p.prepare("a")
 	a.plat.FailPaths("br1", errors.New("br1 is not VLAN-aware"))

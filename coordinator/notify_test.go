@@ -21,8 +21,8 @@ import (
 	"colod/internal/test/must"
 )
 
-// TestMessages: the other host sends one message when a host is lost, and one when it returns. The
-// test runs alone, because a first copy that takes over 2 s is rightly reported too.
+// TestMessages: the other host sends one message when a host is lost, and one when it returns.
+// The test runs alone, because a slow takeover would rightly get a message too.
 func TestMessages(t *testing.T) {
 	got := make(chan notify.Message, 10)
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -36,14 +36,13 @@ func TestMessages(t *testing.T) {
 	defer server.Close()
 	p := newTestPair(t)
 	p.bare = true
-	start := func(name string) {
-		p.EntryYAML = fmt.Sprintf("notify: {after: 2s, webhook: {url: %q}}\n", server.URL)
-		p.start(name)
-		p.EntryYAML = ""
-	}
-	start("a")
-	start("b")
+	p.start("a")
+	p.start("b")
 	p.protected("a", "b")
+	// Messages begin only now, because a first copy that takes over 6 s would rightly get one.
+	for name := range p.hosts {
+		p.reload(name, fmt.Sprintf("notify: {after: 6s, webhook: {url: %q}}\n", server.URL))
+	}
 	for _, n := range p.hosts {
 		a, err := n.client.TestNotify(t.Context())
 		if err != nil || len(a.Tried) != 1 || !a.Tried[0].OK || a.Tried[0].Way != "webhook" {
@@ -69,7 +68,7 @@ func TestMessages(t *testing.T) {
 	}
 	p.crash("a")
 	next("taken_over", "b", "because host a stopped answering")
-	start("a")
+	p.start("a")
 	p.protected("b", "a")
 	next("protected", "b", "protected by host a")
 	p.hosts["a"].stop(t)

@@ -71,7 +71,7 @@ func TestOverview(t *testing.T) {
 	for _, n := range []*testHost{b, c} {
 		o := await(n, "the primary's figures", func(o *api.Overview, g *api.OverviewGuest) bool {
 			return g.Cost != nil && g.Status.Divergences.Count > 0 && len(g.Machine.Cards[0].IPs) > 0 &&
-				len(o.Hosts) == 3 && !slices.ContainsFunc(o.Hosts, func(h api.OverviewHost) bool { return h.Problem != "" || h.MemTotal == 0 })
+				len(o.Hosts) == 3 && !slices.ContainsFunc(o.Hosts, func(h api.OverviewHost) bool { return h.Problem != "" || h.MemTotal == 0 || len(h.Storage) == 0 })
 		})
 		g := o.Guests[0]
 		if st := g.Status; st.Node != "a" || st.Released.Frames != 4711 || st.LastBackup.Path != "/newer" || g.Note != "" || g.Here != (n == b) {

@@ -27,7 +27,7 @@ func (p *testPair) describeSecondVM(bridge, more string) string {
   - name: h
     nodes: [{name: a, address: %q}, {name: b, address: %q}]
     network: {bridge: %s, tap: vm1, mac: "52:54:00:12:34:57"}
-    vm: {memory: 64M, grace: 1s}
+    vm: {memory: 64M, grace: 10s}
     tolerances: [{name: date, port: 80, header: Date}, {name: id, port: 80, pattern: "id=([0-9]{8})"}]
 %s`, p.Addr["a"], p.Addr["b"], bridge, more)
 }

@@ -16,7 +16,7 @@ func TestDescribedByTheHost(t *testing.T) {
 	p.start("a")
 	p.start("c")
 	p.await("a", "protection by the spare", isProtectedBy("c"))
-	if got := p.hosts["c"].daemon.roster.Driver("g").Config().VM.Grace.D(); got != time.Second {
+	if got := p.hosts["c"].daemon.roster.Driver("g").Config().VM.Grace.D(); got != 10*time.Second {
 		t.Errorf("the VM has %s to shut down on the spare", got)
 	}
 }

@@ -2,7 +2,10 @@ package coordinator
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -29,6 +32,15 @@ func newOrderedSite(t *testing.T, delay string) *testPair {
 
 // cutPower ends hosts with all their VMs.
 func (p *testPair) cutPower(names ...string) {
+	if len(names) > 1 { // the daemon that ends last must not win a record meanwhile
+		locks, _ := filepath.Glob(filepath.Join(p.Dir, "arbiter", "*.record.lock"))
+		for _, path := range locks {
+			f, err := os.Open(path)
+			must.OK(p.T, err)
+			defer f.Close()
+			must.OK(p.T, syscall.Flock(int(f.Fd()), syscall.LOCK_EX))
+		}
+	}
 	for _, name := range names {
 		p.hosts[name].crashed.Store(true)
 		p.hosts[name].cancel()
@@ -82,7 +94,6 @@ func TestStartOrderAfterAPowerCut(t *testing.T) {
 	began := time.Now()
 	p.start("a")
 	p.start("b")
-	p.awaitWaiting()
 	p.awaitRunning("h")
 	if took := p.awaitRunning("g").Sub(began); took < 2*time.Second {
 		t.Errorf("g has started after %s", took)
@@ -120,11 +131,13 @@ func TestVMThatCannotStartBlocksNoOther(t *testing.T) {
 	roster.OrderPatience = 3 * time.Second
 	p := newOrderedSite(t, "0s")
 	p.cutPower("a", "b")
+	began := time.Now()
 	for _, name := range []string{"a", "b"} {
 		n := p.prepare(name)
 		n.plat.FailLaunches(brokenQEMU{errors.New("no such image"), "h"})
 		p.launch(n)
 	}
-	p.awaitWaiting()
-	p.awaitRunning("g")
+	if took := p.awaitRunning("g").Sub(began); took < roster.OrderPatience {
+		t.Errorf("g has started after %s", took)
+	}
 }

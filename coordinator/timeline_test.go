@@ -201,6 +201,7 @@ func (p *testPair) countFaults(host string) string {
 func TestCrashAfterAFailedShutdownIsAFault(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, unprotectedVM)
+	r.mustSet("a", "g", "vm.grace", "1s")
 	r.first.Lock()
 	if _, err := r.hosts["a"].client.Do(t.Context(), "g", pair.OpStop, api.OpRequest{}); err == nil {
 		t.Fatal("the shutdown has succeeded")

@@ -304,6 +304,7 @@ func TestDefaultsSpareASlowVM(t *testing.T) {
 	t.Parallel()
 	r := newRestarting(t, protectedVM)
 	copied := r.QEMU("b")
+	r.mustSet("a", "g", "vm.grace", "1s")
 	r.first.Lock()
 	for _, op := range []pair.Op{pair.OpStop, pair.OpDelete, "restart"} {
 		_, err := r.hosts["b"].client.Do(t.Context(), "g", op, api.OpRequest{})

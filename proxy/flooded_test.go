@@ -59,10 +59,13 @@ func TestFloodedSegments(t *testing.T) {
 	send(open4, "logged, ")
 	must.Come(t, "the logged input", func() (isLogged bool) {
 		p.on(1, func(px *Proxy) { isLogged = px.sec.log.Bytes() > 0 })
-		return isLogged
+		return isLogged && unacknowledged(t, open4) == 0
 	})
 
 	sw.Delete("hosta")
+	// Input that is mirrored later would make the flooded segments count as old.
+	p.on(0, func(px *Proxy) { px.drainTap() })
+	p.rest()
 	send(open4, "flooded")
 	send(open6, "flooded")
 	var fresh *net.TCPConn

@@ -175,7 +175,7 @@ func TestUnansweredAreBounded(t *testing.T) {
 		defer m.tr.mu.Unlock()
 		return m.tr.next
 	}
-	for range maxUnanswered {
+	for m.Unanswered() < maxUnanswered && ctx.Err() == nil { // on a busy host, a command's time may end before it is sent
 		if err := m.Run(context.Background(), "query-status", nil, nil); !errors.Is(err, ErrNoReply) {
 			t.Fatal(err)
 		}

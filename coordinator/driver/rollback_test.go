@@ -87,7 +87,7 @@ func TestRollback(t *testing.T) {
 		t.Errorf("the guest has the disks %q", got)
 	}
 	a.awaitState("solo", "speaker")
-	if got := strings.Join(said, ", "); got != "shutting the VM down, which may take up to 1s, starting the VM" {
+	if got := strings.Join(said, ", "); got != "shutting the VM down, which may take up to 10s, starting the VM" {
 		t.Errorf("it says: %s", got)
 	}
 	if err := a.Ask(t.Context(), pair.Ask{Op: pair.OpStop}); err != nil {

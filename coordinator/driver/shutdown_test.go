@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"colod/coordinator/api"
+	"colod/coordinator/config"
 	"colod/coordinator/driver/session"
 	"colod/coordinator/pair"
 	"colod/internal/test/must"
@@ -37,7 +38,7 @@ func TestKillIsReportedByBothHosts(t *testing.T) {
 
 func TestRollbackSparesASlowVM(t *testing.T) {
 	need.Programs(t, "qemu-img")
-	a, _ := rollable(t)
+	a, _ := rollable(t, func(c *config.Pair) { c.VM.Grace = config.Duration(time.Second) })
 	qemu := a.pair.QEMU("a")
 	qemu.Lock()
 	_, err := a.Disks().Rollback(t.Context(), "old", api.RollbackRequest{}, func(api.SnapshotProgress) {})

@@ -289,7 +289,7 @@ func init() { closeTimeout = 30 * time.Second }
 // TestLastWords: what is sent right before the end arrives.
 func TestLastWords(t *testing.T) {
 	for range 10 {
-		w := newTwo(t)
+		w := newTwo(t, func(o *LinkOptions) { o.Timeout = time.Minute })
 		w.await("a", "up")
 		w.await("b", "up")
 		for i := range 50 {
@@ -340,7 +340,7 @@ func TestSteady(t *testing.T) {
 }
 
 func TestLink(t *testing.T) {
-	w := newTwo(t)
+	w := newTwo(t, func(o *LinkOptions) { o.Timeout = 3 * time.Second })
 	w.await("a", "up")
 	w.await("b", "up")
 	for i := range 1000 { // in order, both ways

@@ -51,21 +51,21 @@ func TestReach(t *testing.T) {
 		}
 	}()
 	const long, short = 20 * time.Second, 300 * time.Millisecond
-	look := func(limit time.Duration) (echo, arp, host bool) {
+	look := func(forEcho, forARP, forHost time.Duration) (echo, arp, host bool) {
 		a.Must(func() error {
 			if addr, err := findLinkLocal("br0"); err != nil || addr.String() != "fe80::a%br0" {
 				t.Errorf("the bridge's address is %s, %v", addr, err)
 			}
-			_, err := Echo(within(limit), netip.MustParseAddr("fe80::c%br0"))
+			_, err := Echo(within(forEcho), netip.MustParseAddr("fe80::c%br0"))
 			echo = err == nil
-			_, err = askByARP(within(limit), "br0", broadcastMAC, netip.MustParseAddr("169.254.7.7"))
+			_, err = askByARP(within(forARP), "br0", broadcastMAC, netip.MustParseAddr("169.254.7.7"))
 			arp = err == nil
-			host, err = findNeighbour(within(limit), "br0", netip.MustParseAddr("fe80::b"))
+			host, err = findNeighbour(within(forHost), "br0", netip.MustParseAddr("fe80::b"))
 			return err
 		})
 		return echo, arp, host
 	}
-	if echo, arp, host := look(long); !echo || !arp || !host {
+	if echo, arp, host := look(long, long, long); !echo || !arp || !host {
 		t.Errorf("answers: echo %v, ARP %v, host %v", echo, arp, host)
 	}
 	// A switch that keeps the VM's address at another port sends only broadcasts to the VM.
@@ -93,15 +93,15 @@ func TestReach(t *testing.T) {
 		}
 		return netlink.NeighSet(&netlink.Neigh{LinkIndex: wrong.Attrs().Index, Family: unix.AF_BRIDGE, State: netlink.NUD_NOARP, Flags: netlink.NTF_MASTER | netlink.NTF_STICKY, HardwareAddr: mac})
 	})
-	if echo, arp, host := look(short); echo || !arp || !host || direct(short) {
+	if echo, arp, host := look(short, long, long); echo || !arp || !host || direct(short) {
 		t.Errorf("at the wrong port: echo %v, ARP %v, host %v", echo, arp, host)
 	}
 	b.Down("vm0")
-	if echo, arp, host := look(short); echo || arp || !host {
+	if echo, arp, host := look(short, short, long); echo || arp || !host {
 		t.Errorf("without the guest: echo %v, ARP %v, host %v", echo, arp, host)
 	}
 	b.Down("lan0")
-	if _, _, host := look(short); host {
+	if _, _, host := look(short, short, short); host {
 		t.Error("a host whose wire is cut is seen")
 	}
 }

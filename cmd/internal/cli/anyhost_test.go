@@ -107,7 +107,7 @@ var onThirdHost = []struct {
 	{"disk remove g --disk 0 --yes", exitOK, "disks[0]=(removed)"},
 	{"network add g", exitOK, "networks[1].bridge=br0"},
 	{"network remove g", exitOK, "networks[1]=(removed)"},
-	{"set g grace=2s", exitOK, "vm.grace"},
+	{"set g grace=20s", exitOK, "vm.grace"},
 	{"set g memory=96M --restart", exitOK, "g now runs on host a"},
 	{"list", exitOK, "96M"},
 	{"reboot g", exitOK, "g now runs on host a"},
@@ -149,7 +149,7 @@ func TestEveryCommandOnThirdHost(t *testing.T) {
 func TestEveryCommandOnSpare(t *testing.T) {
 	need.Time(t)
 	s, dir := startThreeHosts(t), t.TempDir()
-	works := []string{"status", "list", "show", "events", "crashes", "backup list", "disk list", "disk add", "disk remove", "disk resize", "network", "set g grace=2s", "restore"}
+	works := []string{"status", "list", "show", "events", "crashes", "backup list", "disk list", "disk add", "disk remove", "disk resize", "network", "set g grace=20s", "restore"}
 	for _, step := range onThirdHost {
 		code, out, errs := runLine(t, s.socket["c"], strings.NewReplacer("{dir}", dir, "{socket}", s.socket["c"]).Replace(step.line))
 		said := out + errs

@@ -102,7 +102,7 @@ func TestConsoleOnATerminal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := startOnTerminal(t, 80, 24, nil, "console", "--socket", s.socket["b"])
-			before := terminalMode(t, o)
+			before := o.first
 			o.await("press Ctrl-] to leave")
 			o.await("login: ")
 			if strings.Contains(o.text(), "\x1b[6n") {

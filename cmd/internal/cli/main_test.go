@@ -7,18 +7,21 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"colod/cmd/internal/admin/protect"
 	"colod/cmd/internal/capture"
 	"colod/cmd/internal/capture/pcap"
+	"colod/cmd/internal/cli/console"
 	"colod/internal/test/must"
 	"colod/qmp/qmptest"
 )
 
 func TestMain(m *testing.M) {
 	protect.LifeTimeout = 0 // the VMs of these tests send nothing
+	console.QuietTimeout = 5 * time.Second
 	if name := filepath.Base(os.Args[0]); name != "colod" && name != capture.Program {
 		defer qmptest.Tidy()()
 	}

@@ -26,6 +26,7 @@ type onTerminal struct {
 	master *os.File
 	ended  chan error
 	read   chan struct{} // closed when all that it wrote has been read
+	first  unix.Termios  // the terminal's mode before the command started
 
 	mu  sync.Mutex
 	out bytes.Buffer
@@ -50,6 +51,7 @@ func startProgramOnTerminal(t *testing.T, cols, rows uint16, env []string, progr
 	must.OK(t, err)
 	defer slave.Close()
 	o := &onTerminal{t: t, master: master, ended: make(chan error, 1), read: make(chan struct{})}
+	o.first = terminalMode(t, o)
 	o.cmd = exec.Command(program, args...)
 	o.cmd.Env = append(os.Environ(), append([]string{"TERM=xterm-256color", "LC_ALL=C.UTF-8"}, env...)...)
 	o.cmd.Stdin, o.cmd.Stdout, o.cmd.Stderr = slave, slave, slave

@@ -113,7 +113,7 @@ func (s *Site) Config(host string) *config.Config {
   - name: g
     nodes: [%s]
     %s
-    vm: {memory: 64M, grace: 1s%s}
+    vm: {memory: 64M, grace: 10s%s}
 %s`, strings.Join(hosts, ", "), cmp.Or(s.NetworkYAML, `network: {bridge: br0, tap: vm0, mac: "52:54:00:12:34:56"}`), s.VMYAML, strings.ReplaceAll(s.EntryYAML, "{dir}", dir))
 	if !slices.Contains(list, host) {
 		vms = " []\nspare: {bridge: br0}\n"

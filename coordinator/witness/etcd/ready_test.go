@@ -121,7 +121,10 @@ func TestNotReady(t *testing.T) {
 		late := c.open(t)
 		holds(t, late, r)
 		becomes(t, kind.String()+", at a start", ready(late), want)
-		if _, err := a.Swap(within(t, longEnough), r, record("p", 2, "b", "")); err == nil || errors.Is(err, witness.ErrUnknown) {
+		// The outcome of a swap that is sent twice may rightly be unknown.
+		once := c.open(t, func(cfg *Config) { cfg.Hedge, cfg.Attempt = longEnough, longEnough })
+		holds(t, once, r)
+		if _, err := once.Swap(within(t, longEnough), r, record("p", 2, "b", "")); err == nil || errors.Is(err, witness.ErrUnknown) {
 			t.Errorf("%v: swap: %v", kind, err)
 		}
 		alarm(kind, pb.AlarmRequest_DEACTIVATE)

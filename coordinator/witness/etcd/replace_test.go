@@ -30,7 +30,7 @@ func TestFill(t *testing.T) {
 	if id, _ := kept.Read(); second.Reserved != first.Reserved || id != first.Reserved {
 		t.Fatalf("reserved %q and %q, kept %q", first.Reserved, second.Reserved, id)
 	}
-	if r, err := a.Get(within(t, time.Second), "g0"); !errors.As(err, new(*OtherClusterError)) {
+	if r, err := a.Get(within(t, 5*time.Second), "g0"); !errors.As(err, new(*OtherClusterError)) {
 		t.Fatalf("before the records are there: %v, %v", r, err)
 	}
 

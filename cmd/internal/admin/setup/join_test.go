@@ -196,11 +196,12 @@ func TestCutWhileWaiting(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
+	settle := sync.OnceFunc(func() { settled(t, f.cluster) }) // the first host repeats what it waits for
 	_, err = f.join(t, c, "b", func(what string) {
 		if what != "the witness" {
 			t.Errorf("waits for %q", what)
 		}
-		settled(t, f.cluster)
+		settle()
 	})
 	if err != nil {
 		t.Fatal(err)

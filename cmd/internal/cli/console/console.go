@@ -41,10 +41,13 @@ func (g *VM) PrintLog(ctx context.Context, toTerminal bool) error {
 	return err
 }
 
+// QuietTimeout is how long a session lasts without output, after the end of an input that is no
+// terminal. Tests change it.
+var QuietTimeout = time.Second
+
 const (
-	escapeKey        = 0x1d        // Ctrl-], as of telnet and virsh
-	recentBytes      = 2 << 10     // bytes of earlier lines shown at first
-	quietTimeout     = time.Second // without output, after the end of an input that is no terminal
+	escapeKey        = 0x1d    // Ctrl-], as of telnet and virsh
+	recentBytes      = 2 << 10 // bytes of earlier lines shown at first
 	retryInterval    = 200 * time.Millisecond
 	noticeDelay      = 3 * time.Second // of a lost console, until a terminal shows a notice
 	reconnectTimeout = 2 * time.Minute // of a lost console, until a session without a terminal fails
@@ -188,10 +191,10 @@ func (s *session) relay(ctx context.Context, conn *api.Console) (over bool) {
 			return true
 		case <-sent:
 			sent = nil
-			quiet = time.After(quietTimeout)
+			quiet = time.After(QuietTimeout)
 		case <-printed:
 			if quiet != nil {
-				quiet = time.After(quietTimeout)
+				quiet = time.After(QuietTimeout)
 			}
 		}
 	}
