@@ -9,10 +9,13 @@ guest_cache() (
 	echo "${XDG_CACHE_HOME:-$HOME/.cache}/colod/guest-*-$ID-${VERSION_CODENAME:-${VERSION_ID:-rolling}}"
 )
 
-# guest_make has colod lab fill its cache, unless the guest is there.
+# guest_make has colod lab fill its cache, unless the guest is there, with the shim if the VMs are emulated.
 # shellcheck disable=SC2154 # binary is the test's
 guest_make() {
-	! { compgen -G "$(guest_cache)/initrd-*.img" >/dev/null && [[ -n $(hosts_accel) ]]; } || return 0
+	if compgen -G "$(guest_cache)/initrd-*.img" >/dev/null && [[ -n $(hosts_accel) ]]; then
+		[[ $(hosts_accel) == tcg && -z ${HOSTS_KVM:-} ]] || return 0
+		! compgen -G "${XDG_CACHE_HOME:-$HOME/.cache}/colod/tcg-shim-*.so" >/dev/null || return 0
+	fi
 	"$binary" lab --name "make-$$" up --heartbeat-timeout 3s >&2 && "$binary" lab --name "make-$$" down >&2
 }
 
