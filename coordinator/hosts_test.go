@@ -383,9 +383,10 @@ func TestMovedCopyStays(t *testing.T) {
 			must.OK(t, err)
 			for _, memory := range []string{"", "96M", ""} { // another size replaces the drivers
 				before := p.awaitCopies("g", "a", "c")
-				p.QEMU("c").DelayKill(time.Second)
 				if memory != "" {
 					p.mustSet("a", "g", "memory", memory)
+				} else {
+					p.QEMU("c").DelayKill(time.Second)
 				}
 				_, err = a.Restart(t.Context(), "g")
 				must.OK(t, err)

@@ -363,7 +363,7 @@ func (d *Driver) act(a pair.Action) {
 	case pair.Forget:
 		d.forget()
 	case pair.Choose:
-		d.choose(a, d.loop.now()+factsWait)
+		d.choose(a, d.loop.now(), d.loop.now()+factsWait)
 	case pair.Fence:
 		d.watchers.Go(func() { d.post(pair.FencedHost{Op: a.Op, Err: d.fence(a.Host)}) })
 	case pair.Maintained:

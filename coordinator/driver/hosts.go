@@ -39,10 +39,11 @@ import (
 // time the VM is copied there anyway, which is better than no protection.
 const factsWait = 5 * time.Second
 
-// choose picks the host for a new secondary, and posts pair.Chosen. Until the time latest, it may
-// wait for the previous partner, or for a host that is starting. The choice may also have to wait
-// in the host's queue of copies (queue.go). It is called on the loop.
-func (d *Driver) choose(a pair.Choose, latest time.Duration) {
+// choose picks the host for a new secondary, and posts pair.Chosen. It may wait for the previous
+// partner until factsWait after the time asked, and for a host that is starting until the time
+// latest. The choice may also have to wait in the host's queue of copies (queue.go). It is called
+// on the loop.
+func (d *Driver) choose(a pair.Choose, asked, latest time.Duration) {
 	h := d.qemu.Load()
 	if h != nil {
 		if why := explainNoCopy(h.QEMU, d.cfg); why != "" {
@@ -54,11 +55,11 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	needs.Last, needs.Partner = a.Last, d.partner
 	// The partner is preferred, so try again shortly if it is about to become ready. That does not
 	// apply if the choice is limited to certain hosts (a.Only).
-	if m := d.loop.machine; !a.Only && d.loop.now() < latest && d.awaitsPartner() {
+	if m := d.loop.machine; !a.Only && d.loop.now() < asked+factsWait && d.awaitsPartner() {
 		time.AfterFunc(20*time.Millisecond, func() {
 			d.loop.box.post(func() {
 				if m.AwaitsChoice(a.Op) {
-					d.choose(m.RenewChoice(), latest)
+					d.choose(m.RenewChoice(), asked, latest)
 				}
 			})
 		})
@@ -73,7 +74,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 	maps.Copy(refused, otherVersions)
 	// The chosen host does not know yet what it can run (see factsWait), so try again shortly.
 	if d.loop.now() < latest && slices.ContainsFunc(all, func(f placement.Facts) bool { return f.Name == host && f.Starting }) {
-		time.AfterFunc(20*time.Millisecond, func() { d.loop.box.post(func() { d.choose(a, latest) }) })
+		time.AfterFunc(20*time.Millisecond, func() { d.loop.box.post(func() { d.choose(a, asked, latest) }) })
 		return
 	}
 	ev := pair.Chosen{Op: a.Op, Peer: host, Reason: reason}
@@ -82,7 +83,7 @@ func (d *Driver) choose(a pair.Choose, latest time.Duration) {
 		ev.Err, ev.HadNoHost = "the other hosts are down or not ready", true
 	case host == "":
 		ev.Err = placement.Refusals(refused)
-	case d.joinQueue(a):
+	case d.joinQueue(a, asked):
 		// Other VMs may be copied first. choose is called again when it is this VM's turn.
 		return
 	default:

@@ -40,11 +40,11 @@ func (d *Driver) notePartner() {
 // the VM: it has missed the VM's end, is still ending its QEMU, or has missed the start.
 func (d *Driver) awaitsPartner() bool {
 	s := d.loop.machine.PeerStatus(d.partner)
-	if s == nil || s.Ready {
+	if s == nil || s.Ready || s.HostEnds {
 		return false
 	}
 	// The end and the start are two writes of the record. The loss of a secondary is only one.
 	generation := d.loop.machine.Record().Generation
-	hasMissedEnd := s.Generation+1 < generation
+	hasMissedEnd := s.HasQEMU && s.Generation+1 < generation
 	return hasMissedEnd || s.State == pair.Stopped || s.State == pair.Idle && s.Generation < generation
 }

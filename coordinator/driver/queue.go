@@ -49,7 +49,7 @@ func (p *copyPlace) leave() {
 
 // joinQueue reports whether the choice of a host has to wait in the queue. When its turn comes, the
 // choice is made again, because the hosts may have changed.
-func (d *Driver) joinQueue(a pair.Choose) bool {
+func (d *Driver) joinQueue(a pair.Choose, asked time.Duration) bool {
 	m := d.loop.machine
 	// A choice that is limited to certain hosts (a.Only) does not wait. Nor does a choice that the
 	// pair machine has given up, or one that has its place in the queue already.
@@ -58,7 +58,7 @@ func (d *Driver) joinQueue(a pair.Choose) bool {
 	}
 	return d.takePlace(a.Op, d.Config().Start.Order, func() {
 		if m.AwaitsChoice(a.Op) {
-			d.choose(m.RenewChoice(), d.loop.now()+factsWait)
+			d.choose(m.RenewChoice(), asked, d.loop.now()+factsWait)
 		}
 	}) != nil
 }
