@@ -126,7 +126,7 @@ func (w waiter) await(cmd *cobra.Command, minded []string) (asked bool, err erro
 			busy = last // a late answer does not show that the obstacle has ended
 		}
 		last = busy
-		if busy == hostapi.Copying && !f.Changed("timeout") {
+		if ok && busy == hostapi.Copying && !f.Changed("timeout") {
 			began = time.Now()
 		}
 		isLate := time.Since(began) >= limit
