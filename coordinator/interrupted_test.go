@@ -120,6 +120,7 @@ func TestInterruptedChoice(t *testing.T) {
 func TestFailedChoiceIsVoid(t *testing.T) {
 	t.Parallel()
 	r := newParted(t)
+	r.mustSet("a", "g", "vm.grace", "1s")
 	r.first.Lock()
 	_, err := r.hosts["b"].client.Do(t.Context(), "g", identity.OpChoose, api.OpRequest{Target: "b"})
 	if err == nil || !strings.Contains(err.Error(), "has not shut down within") {

@@ -83,6 +83,14 @@ func (p *testPair) awaitWaiting() (host string) {
 	return host
 }
 
+// checkWaited is for a wait that is too short to be seen for certain while it lasts.
+func (p *testPair) checkWaited() {
+	p.T.Helper()
+	if !strings.Contains(p.hosts["a"].log.String()+p.hosts["b"].log.String(), "it starts after h") {
+		p.T.Error("g has not waited for h")
+	}
+}
+
 func TestStartOrderAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	p := newOrderedSite(t, "2s")
@@ -98,6 +106,7 @@ func TestStartOrderAfterAPowerCut(t *testing.T) {
 	if took := p.awaitRunning("g").Sub(began); took < 2*time.Second {
 		t.Errorf("g has started after %s", took)
 	}
+	p.checkWaited()
 }
 
 func TestStartOrderDelaysOnlyAnAutomaticBoot(t *testing.T) {
@@ -128,7 +137,7 @@ func (b brokenQEMU) Spares(p *config.Pair) bool { return p.Name != b.name }
 func TestVMThatCannotStartBlocksNoOther(t *testing.T) {
 	was := roster.OrderPatience
 	t.Cleanup(func() { roster.OrderPatience = was })
-	roster.OrderPatience = 3 * time.Second
+	roster.OrderPatience = 6 * time.Second
 	p := newOrderedSite(t, "0s")
 	p.cutPower("a", "b")
 	began := time.Now()
@@ -140,4 +149,5 @@ func TestVMThatCannotStartBlocksNoOther(t *testing.T) {
 	if took := p.awaitRunning("g").Sub(began); took < roster.OrderPatience {
 		t.Errorf("g has started after %s", took)
 	}
+	p.checkWaited()
 }
