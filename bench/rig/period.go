@@ -22,8 +22,7 @@ const (
 
 // ClosingCheckpoint is the method's text for the tables that compare rates. QEMU at its own
 // interval defers nearly all of its work until that checkpoint.
-const ClosingCheckpoint = "Each system's rate includes the checkpoint that closes the round. " +
-	"Reports that left it out favored QEMU, so the difference is a change of method and no gain of colod's."
+const ClosingCheckpoint = "Each system's rate includes the checkpoint that closes the round."
 
 // TakeCheckpoint returns when a checkpoint that began after the call is done, and leaves the
 // primary at the given interval. Setting the interval is the only way to ask QEMU for a checkpoint.
